@@ -102,7 +102,7 @@ class AppMethods:
         if not command:
             raise ValueError("app_run needs a command")
         words = [command if isinstance(command, str) else shlex.join(command)]
-        task = await app_task(self._caller.connected, app, words, process)
+        task = await app_task(self._caller.connected, app, words, process, env or ())
         override_task(task, env or {}, user, workdir)
         if memory is not None:
             set_memory(task, megabytes("memory", memory))

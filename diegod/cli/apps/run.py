@@ -83,9 +83,10 @@ async def run(
         diegod app run shop -- python manage.py createsuperuser
     """
     session.invocation.passes_status = not flags.detach
+    variables = overrides.variables(session)
     async with session.client() as client:
-        task = await app_task(client, app_name(name), command or [], flags.process)
-    override_task(task, overrides.variables(session), overrides.user, overrides.workdir)
+        task = await app_task(client, app_name(name), command or [], flags.process, variables)
+    override_task(task, variables, overrides.user, overrides.workdir)
     if flags.memory:
         set_memory(task, memory_of(flags.memory))
     task.standard_input = not flags.detach

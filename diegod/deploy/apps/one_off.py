@@ -1,6 +1,6 @@
 """Defines a one-off task with the image and the configuration of an app's release."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.sizing import process_memory
@@ -16,7 +16,10 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 
-async def app_task(client: "Client", name: str, command: list[str], process: str) -> TaskDefinition:
+async def app_task(
+    client: "Client", name: str, command: list[str], process: str, added: Iterable[str] = ()
+) -> TaskDefinition:
+    """`added`: the names of the variables that `override_task` will set."""
     found = await find_app(client, name)
     if not (release := usable_release(found)).image:
         raise DeployError(
@@ -31,7 +34,7 @@ async def app_task(client: "Client", name: str, command: list[str], process: str
         reply = await client.lrps.get(find_process(found, process).process_guid)
         like = reply.desired_lrp.definition
     guid = f"{name}-run-{RandomIds().new_id()[:8]}"
-    task = one_off_task(release, command, guid=guid, like=like)
+    task = one_off_task(release, command, guid=guid, like=like, added=added)
     memory = await process_memory(client, release)
     if like is None and not any(each.memory_mb for each in release.config.processes[:1]):
         memory.apply(task)

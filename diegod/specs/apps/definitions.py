@@ -6,7 +6,7 @@ Everything else that was set on the LRP is retained, also for a removed process 
 """
 
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from diegod.models import limits
 from diegod.models.definitions.backend_choice import chosen_backend
@@ -136,30 +136,49 @@ def release_task(
     """
     if not release.config.release_command:
         return None
-    run = run_action(release.config.release_command, may_lack_shell=has_own_image(release))
-    task = _task(release, guid, run, like)
+    task = _task(release, guid, _run(release, release.config.release_command), like)
     task.execution_timeout_ms = RELEASE_TIMEOUT_MS
     return task
 
 
 def one_off_task(
-    release: Release, command: Sequence[str], *, guid: str, like: LrpDefinition | None = None
+    release: Release,
+    command: Sequence[str],
+    *,
+    guid: str,
+    like: LrpDefinition | None = None,
+    added: Iterable[str] = (),
 ) -> TaskDefinition:
-    """Return the task of `app run`. A single word is a process type or a shell command."""
+    """Return the task of `app run`. A single word is a process type or a shell command.
+
+    `added`: the names of the variables that the caller will add.
+    """
     if len(command) != 1:
         line = profile_prefix(release.config) + shlex.join(command)
     elif process := process_of(release.config, command[0]):
         line = process.command
     else:
         line = profile_prefix(release.config) + command[0]
-    run = run_action(line, may_lack_shell=has_own_image(release), is_attached=True)
-    return _task(release, guid, run, like)
+    return _task(release, guid, _run(release, line, *added, is_attached=True), like)
 
 
 def scheduled_task(release: Release, command: str, *, like: LrpDefinition | None) -> TaskDefinition:
     """Return the task of a schedule's shell command, without a guid."""
     line = profile_prefix(release.config) + command
-    return _task(release, "", run_action(line, may_lack_shell=has_own_image(release)), like)
+    return _task(release, "", _run(release, line), like)
+
+
+def _run(release: Release, command: str, *added: str, is_attached: bool = False) -> RunAction:
+    return run_action(
+        command,
+        may_lack_shell=has_own_image(release),
+        is_attached=is_attached,
+        variables=[*_variable_names(release.config), *added],
+    )
+
+
+def _variable_names(config: AppConfig) -> list[str]:
+    return [*config.environment_variables, *(each.environment_variable for each in config.secrets)]
 
 
 def _base(
@@ -178,11 +197,12 @@ def _base(
     for name in ("environment_variables", "secrets", "sidecars"):
         definition.ClearField(name)
     _set_release(definition, release)
-    run = run_action(process.command, may_lack_shell=has_own_image(release))
+    run = _run(release, process.command)
     run.user, run.dir = definition.action.run.user, definition.action.run.dir
     definition.action.run.CopyFrom(run)
     for sidecar in process.sidecars:
-        definition.sidecars.add(name=sidecar.name, action=Action(run=run_action(sidecar.command)))
+        run = run_action(sidecar.command, variables=_variable_names(release.config))
+        definition.sidecars.add(name=sidecar.name, action=Action(run=run))
     return definition
 
 

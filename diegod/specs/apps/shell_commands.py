@@ -5,7 +5,9 @@ that has the same meaning. Any other command runs below a script that signals al
 """
 
 import re
+from collections.abc import Iterable
 
+from diegod.specs.apps.shell_variables import removed_by_shell, with_variables
 from diegod.v1.definition_pb2 import RunAction
 
 SHELL = "/bin/sh"
@@ -51,15 +53,25 @@ _BUILT_IN = frozenset(
 _DIFFERENT_AS_FILE = frozenset({"echo", "kill", "printf", "pwd"})
 #: These start the app through another shell, which does not forward the signal.
 _SCRIPT_RUNNERS = frozenset({"npm", "npx", "pnpm", "yarn", "sh", "bash"})
+_SHELL_WORDS = frozenset(
+    {"then", "elif", "else", "fi", "do", "done", "in", "esac", "break", "continue", "exec", "local"}
+    | {"getopts", "jobs", "times", "unalias", *_COMPOUND, *_BUILT_IN, *_DIFFERENT_AS_FILE}
+)
+_PROGRAM = re.compile(r"(?<![^\s;&|(`])[\w./][\w./@+-]*+(?![^\s;&|)<>`])")
+_FUNCTION = re.compile(r"\b(\w++)\s*+\(")
 
 
 def run_action(
-    command: str, *, may_lack_shell: bool = False, is_attached: bool = False
+    command: str,
+    *,
+    may_lack_shell: bool = False,
+    is_attached: bool = False,
+    variables: Iterable[str] = (),
 ) -> RunAction:
     """Return the action for a shell command. An empty command runs the image's command.
 
     `may_lack_shell`: a command of plain words runs directly. `is_attached`: the command reads
-    standard input, so it must not run in the background.
+    standard input, so it must not run in the background. `variables`: the names of its variables.
     """
     command = command.strip()
     if not command:
@@ -67,10 +79,23 @@ def run_action(
     if may_lack_shell and (words := _plain_words(command)):
         return RunAction(path=words[0], args=words[1:])
     replacing = _with_exec(command)
-    shell = ["-c", _PREFER_BASH, "sh"] if _BASH_SYNTAX.search(command) else ["-c"]
-    if replacing or is_attached:
-        return RunAction(path=SHELL, args=[*shell, replacing or command])
-    return RunAction(path=SHELL, args=["-c", _SUPERVISOR, "sh", SHELL, *shell, command])
+    line, is_supervised = replacing or command, not (replacing or is_attached)
+    if removed_by_shell(variables):
+        script = with_variables("$PPID" if is_supervised else "$$")
+        args = ["-c", script, "sh", line, *_for_aliases(line)]
+    else:
+        args = ["-c", _PREFER_BASH, "sh", line] if _BASH_SYNTAX.search(command) else ["-c", line]
+    supervisor = ["-c", _SUPERVISOR, "sh", SHELL] if is_supervised else []
+    return RunAction(path=SHELL, args=[*supervisor, *args])
+
+
+def _for_aliases(command: str) -> list[str]:
+    """Return the command and its possible programs, as `with_variables` needs them."""
+    for name in reversed(_command_names(command)):
+        if re.match(r"[^<>]*\$", name[0]):  # no alias matches $JAVA_HOME/bin/java
+            command = f"{command[: name.start()]}env {command[name.start() :]}"
+    programs = {*_PROGRAM.findall(command)} - {*_FUNCTION.findall(command)} - _SHELL_WORDS
+    return [command, *sorted(programs)]
 
 
 def _plain_words(command: str) -> list[str]:
