@@ -8,6 +8,7 @@ from diegod.builders.shell_scripts import read_script, shell_assignments
 from diegod.builders.workspace import WORKSPACE_DIRECTORY
 from diegod.contracts.builder import APP_DIRECTORY, BuildPlan
 from diegod.models.limits import DAY_MS, MINUTE_MS
+from diegod.specs.apps.shell_variables import RESTART_IN_BASH, removed_by_shell
 from diegod.specs.databases.credentials import is_public_key
 from diegod.v1 import definition_pb2 as d
 from diegod.v1.app_pb2 import AppConfig, BuildConfig
@@ -52,7 +53,10 @@ def staging_task(
             secret.path = secret.path.replace(APP_DIRECTORY, f"{WORKSPACE_DIRECTORY}/{member}", 1)
     build_image, run_image = plan_images(plan, base_images, build.base_image)
     task = build_task(app, domain, source_layer, build, preferred_cell_id)
+    variables = _variables(build, config, known)
+    names = [*variables, *(each.environment_variable for each in build.secrets)]
     parameters = {
+        "needs_bash": ", ".join(removed_by_shell(names)),
         "memory_mb": str(task.memory_mb),
         "tools": "\n".join(" ".join([tool.name, *tool.paths]) for tool in plan.tool_images),
         "build_image": build_image.removeprefix("docker://"),
@@ -69,7 +73,7 @@ def staging_task(
     task.action.run.CopyFrom(
         d.RunAction(path="/bin/sh", args=["/diegod/scripts/stage.sh"], dir="/", user="0:0")
     )
-    task.environment_variables.update(_variables(build, config, known))
+    task.environment_variables.update(variables)
     task.secrets.extend(build.secrets)
     task.volume_mounts.add(path="/diegod/cache", cache=f"build-{app}")
     for name, rootfs in (tools or {}).items():
@@ -129,6 +133,7 @@ def _secret_parameters(build: BuildConfig, config: AppConfig) -> dict[str, str]:
 def _script_files(plan: BuildPlan, parameters: Mapping[str, str]) -> Iterator[d.MountedFile]:
     contents = {name: read_script(f"scripts/{name}") for name in _SCRIPTS}
     contents["parameters.sh"] = shell_assignments(parameters)
+    contents["restart_in_bash.sh"] = RESTART_IN_BASH
     contents["plan.sh"] = plan.script
     for name, content in contents.items():
         yield d.MountedFile(path=f"/diegod/scripts/{name}", content=content)

@@ -48,6 +48,7 @@ build_assets
 program=$(find . -type f -newer "$started" -regex '.*/\(target\|build/libs\)/[^/]*\.[jw]ar' -print -quit)
 if [ -z "${DIEGOD_BUILD_COMMAND:-}" ] || ! is_compiled; then "build_with_$tool"; fi
 find . -name '*.[jw]ar.original' -delete
+pass_variables ./build/install/*/bin/* ./*/build/install/*/bin/*
 case $link in
 app.jar)
     found=$(jars_with Start-Class)

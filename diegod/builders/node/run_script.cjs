@@ -3,6 +3,8 @@
 // writable home directory. Commands that this file does not recognise go to the package manager.
 const fs = require("fs"), path = require("path");
 const [manager, ...given] = process.argv.slice(2);
+// Only bash passes on a variable such as a.b.
+const SHELL = Object.keys(process.env).some((name) => /[.-]/.test(name)) && fs.existsSync("/bin/bash") ? "/bin/bash" : "sh";
 const quote = (word) => `'${String(word).replace(/'/g, "'\\''")}'`;
 const read = (directory) => {
   try { return JSON.parse(fs.readFileSync(path.join(directory, "package.json"), "utf8").replace(/^\uFEFF/, "")); }
@@ -70,15 +72,16 @@ function direct(call) {
     return isLocal ? `${setup}; cd ${quote(call.directory)} && exec ${quote(call.name)}${args}` : null;
   }
   const steps = [scripts[`pre${call.name}`], scripts[call.name] + args, scripts[`post${call.name}`]].filter(Boolean);
-  const last = `exec sh -c ${quote(withExec(steps.pop() || ""))}`;
-  return [setup, `cd ${quote(root)}`, ...steps.map((step) => `sh -c ${quote(step)}`), last].join(" && ");
+  const last = `exec ${SHELL} -c ${quote(withExec(steps.pop() || ""))}`;
+  return [setup, `cd ${quote(root)}`, ...steps.map((step) => `${SHELL} -c ${quote(step)}`), last].join(" && ");
 }
 
 function delegated() {
   const directories = [path.join(__dirname, "manager/bin"), ...process.env.PATH.split(":")];
   const real = directories.map((directory) => path.join(directory, manager))
     .find((file) => path.dirname(file) !== path.join(__dirname, "bin") && fs.existsSync(file));
-  const settings = "npm_config_cache=/tmp/.npm npm_config_update_notifier=false pnpm_config_verify_deps_before_run=false YARN_NODE_LINKER=node-modules";
+  const settings = "npm_config_cache=/tmp/.npm npm_config_update_notifier=false pnpm_config_verify_deps_before_run=false YARN_NODE_LINKER=node-modules"
+    + (SHELL === "sh" ? "" : ` npm_config_script_shell=${SHELL} pnpm_config_script_shell=${SHELL}`);
   return real ? `${settings} exec ${[real, ...given].map(quote).join(" ")}` : `echo '${manager}: not found' >&2; exit 127`;
 }
 

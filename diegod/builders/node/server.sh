@@ -83,6 +83,11 @@ END
   done
   chmod -R a+rX "$directory"
   chmod 755 "$directory"/bin/*
+  # pnpm's commands are scripts too.
+  for top in '' "$DIEGOD_IMAGE_ROOT"; do
+    pass_variables "$top$app"/node_modules/.bin/* ${member:+"$top$PWD"/node_modules/.bin/*}
+  done
+  pass_variables "$directory"/bin/*
 }
 
 case ${NODE_ENV:-production}:${NPM_CONFIG_PRODUCTION:-}:${YARN_PRODUCTION:-} in

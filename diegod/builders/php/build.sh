@@ -71,6 +71,7 @@ install_server() {
     printf '%s' "$start_sh" >"$directory/bin/serve-php"
     printf '%s' "$graceful_server_sh" >"$directory/bin/apache2"
     chmod 755 "$directory/bin/serve-php" "$directory/bin/apache2"
+    pass_variables "$directory"/bin/*
     for name in heroku-php-apache2 heroku-php-nginx; do
         ln -s serve-php "$directory/bin/$name"
         mkdir -p vendor/bin

@@ -110,7 +110,7 @@ def _pipenv_scripts(source: Source) -> str:
     """Return the start of run.sh: a function that runs a script of the Pipfile, if $1 names one."""
     scripts = table_at(read_toml(source, "Pipfile"), "scripts") if uses_pipenv(source) else {}
     cases = (
-        f'{shlex.quote(name)}) shift; exec sh -c {shlex.quote(line)} sh "$@" ;;\n'
+        f'{shlex.quote(name)}) shift; exec "${{BASH:-sh}}" -c {shlex.quote(line)} sh "$@" ;;\n'
         for name, command in scripts.items()
         if isinstance(command, str) and "\0" not in name + (line := f'exec {command} "$@"')
     )

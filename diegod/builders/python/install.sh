@@ -170,7 +170,7 @@ wait "$extraction" || {
 # A dependency with one of these names takes precedence.
 for name in uv poetry pipenv pdm; do
     file=$DIEGOD_IMAGE_ROOT$venv/bin/$name
-    [ -e "$file" ] || { printf '%s' "$run_sh" >"$file" && chmod 755 "$file"; }
+    [ -e "$file" ] || { printf '%s' "$run_sh" >"$file" && chmod 755 "$file" && pass_variables "$file"; }
 done
 
 # What the hook or the command installs must reach the image.

@@ -6,6 +6,13 @@ set -u
 scripts=/diegod/scripts
 cache=/diegod/cache
 . "$scripts/parameters.sh"
+# Only bash passes on a variable such as a.b. The link applies to this container, not to the image.
+if [ -n "$needs_bash" ]; then
+    . "$scripts/restart_in_bash.sh"
+    if [ -x /bin/bash ]; then ln -sf /bin/bash /bin/sh; else
+        echo "warning: the build does not get $needs_bash, because $build_image has no /bin/bash"
+    fi
+fi
 
 fail() {
     printf 'error: %s\n' "$*"
