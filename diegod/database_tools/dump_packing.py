@@ -19,6 +19,8 @@ DIRECTORY_FIX = (
 #: The first file in an archive of `db export`.
 EXPORT_MANIFEST = "diegod-export.json"
 _LAYERS_MAX = 5
+#: PowerShell decodes the output of a program with one of these.
+_CODE_PAGES = ("cp437", "cp850", "cp852", "cp866", "cp1252")
 _PACKINGS = {
     "gzip": rb"\x1f\x8b",
     "bz2": rb"BZh[1-9]",
@@ -125,12 +127,24 @@ def _only_member(chunks: Iterator[bytes]) -> Iterator[bytes]:
 
 
 def from_utf16(chunks: Iterator[bytes], warn: Callable[[str], None]) -> Iterator[bytes]:
+    """Convert to UTF-8. Raises DatabaseToolError if the text is UTF-8, read with a code page."""
+    suspects = {page: codecs.getincrementaldecoder("utf-8")() for page in _CODE_PAGES}
     is_ascii = True
     for text in codecs.iterdecode(chunks, "utf-16"):
         is_ascii = is_ascii and text.isascii()
+        for page, decoder in [] if is_ascii else [*suspects.items()]:
+            try:
+                decoder.decode(text.encode(page))
+            except UnicodeError:
+                del suspects[page]
         yield text.encode()
+    fix = "Let the dump program write the file"
+    if suspects and not is_ascii:
+        raise DatabaseToolError(
+            f"the dump's non-ASCII characters are corrupted, as PowerShell's > does. {fix}"
+        )
     if not is_ascii:
         warn(
             "the dump is in UTF-16. PowerShell's > writes that, and can corrupt non-ASCII "
-            "characters, so check them. To avoid that, let the dump program write the file"
+            f"characters, so check them. {fix} to avoid that"
         )

@@ -9,6 +9,8 @@ from typing import NamedTuple
 from diegod.database_tools.system import DatabaseToolError
 
 STATEMENT_MB_MAX = 32
+#: The pattern of an identifier.
+NAME = r'(?:(?:"[^"]*")+|[\w$\x80-\xff]+(?![\w$\x80-\xff]))'
 _ESCAPED_STRING = rb"'(?:[^'\\]+|\\.?|'')*+'?"
 #: An unclosed quote extends to the end of the buffer, so no result depends on later input.
 _TOKEN = (
@@ -36,6 +38,11 @@ class ScriptPart(NamedTuple):
     kind: PartKind
     text: bytes
     line: int
+
+
+def statement_pattern(text: str) -> re.Pattern[bytes]:
+    """Compile a pattern that ignores case, and in which a space matches any white space."""
+    return re.compile(text.replace(" ", r"\s+").encode(), re.I | re.S)
 
 
 def truncated_error(why: str) -> DatabaseToolError:

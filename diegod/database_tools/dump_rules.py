@@ -9,52 +9,59 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 
 from diegod.database_tools.dump_extensions import ExtensionAdapter, InstalledExtension
-from diegod.database_tools.dump_parser import PartKind, ScriptParser, ScriptPart, truncated_error
+from diegod.database_tools.dump_locale import CREATE_DATABASE, locale_options
+from diegod.database_tools.dump_parser import (
+    NAME,
+    PartKind,
+    ScriptParser,
+    ScriptPart,
+    statement_pattern,
+    truncated_error,
+)
+from diegod.database_tools.row_security import RowSecurity
 from diegod.database_tools.system import DatabaseToolError
 
 #: Starts the server's message about an optional statement that has failed.
 SKIPPED_MARK = "diegod-skipped: "
-_NAME = r'(?:(?:"[^"]*")+|[\w$\x80-\xff]+(?![\w$\x80-\xff]))'
 _DEFINE = "(?:CREATE|ALTER|DROP|COMMENT ON)"
-
-
-def _pattern(text: str) -> re.Pattern[bytes]:
-    return re.compile(text.replace(" ", r"\s+").encode(), re.I | re.S)
-
-
 #: By their description in the report. Those without one are irrelevant for a new database.
 _SKIPPED = {
-    "owners": _pattern(
-        rf"""ALTER (?:"[^"]*"|\([^()]*\)|(?!\sRENAME\s)[^"',(])*?\sOWNER TO {_NAME}\s*;\Z"""
+    "owners": statement_pattern(
+        rf"""ALTER (?:"[^"]*"|\([^()]*\)|(?!\sRENAME\s)[^"',(])*?\sOWNER TO {NAME}\s*;\Z"""
         r"|(RE)?SET (SESSION AUTHORIZATION|ROLE)\b"
     ),
-    "privileges": _pattern(r"(GRANT|REVOKE|ALTER DEFAULT PRIVILEGES|SECURITY LABEL)\b"),
-    "roles": _pattern(rf"{_DEFINE} (ROLE|GROUP|USER(?! MAPPING\b))\b"),
-    "event triggers": _pattern(rf"{_DEFINE} EVENT TRIGGER\b"),
-    "replication": _pattern(rf"{_DEFINE} (PUBLICATION|SUBSCRIPTION)\b"),
-    "tablespaces": _pattern(rf"{_DEFINE} TABLESPACE\b|SET default_tablespace = (?!'')"),
-    "": _pattern(
+    "privileges": statement_pattern(r"(GRANT|REVOKE|ALTER DEFAULT PRIVILEGES|SECURITY LABEL)\b"),
+    "roles": statement_pattern(rf"{_DEFINE} (ROLE|GROUP|USER(?! MAPPING\b))\b"),
+    "event triggers": statement_pattern(rf"{_DEFINE} EVENT TRIGGER\b"),
+    "replication": statement_pattern(rf"{_DEFINE} (PUBLICATION|SUBSCRIPTION)\b"),
+    "tablespaces": statement_pattern(rf"{_DEFINE} TABLESPACE\b|SET default_tablespace = (?!'')"),
+    "": statement_pattern(
         rf"{_DEFINE} DATABASE\b|COMMENT ON EXTENSION\b|UPDATE pg_catalog\.pg_database\b"
         r"|CREATE (OR REPLACE )?(TRUSTED )?(PROCEDURAL )?LANGUAGE \W?plpgsql\b"
         r"|SELECT \* FROM pg_catalog\.pg_restore_\w+_stats\("
     ),
 }
+#: Without these, a read-only role could call each function, also one with SECURITY DEFINER.
+_PUBLIC_ROUTINES = statement_pattern(
+    rf"(?:(ALTER DEFAULT PRIVILEGES)(?: FOR ROLE {NAME})?(?=\s))?(\s*(?:IN SCHEMA {NAME} )?"
+    r"(?:GRANT|REVOKE) \w+ ON (?:ALL )?(?:FUNCTION|PROCEDURE|ROUTINE)S?\s.*\bPUBLIC;)\Z"
+)
 #: These store no rows, and can need a missing role, extension or setting. The match is reported.
-_OPTIONAL = _pattern(
-    rf"{_DEFINE} (POLICY {_NAME} ON|SERVER|USER MAPPING FOR|FOREIGN (TABLE|DATA WRAPPER))"
-    rf" (ONLY )?{_NAME}(\.{_NAME})?"
+_OPTIONAL = statement_pattern(
+    rf"{_DEFINE} (POLICY {NAME} ON|SERVER|USER MAPPING FOR|FOREIGN (TABLE|DATA WRAPPER))"
+    rf" (ONLY )?{NAME}(\.{NAME})?"
     r"|SET (?!session_replication_role|client_encoding|standard_conforming|search_path)"
     r"\w+(?=\s*=| TO\b)"
-    rf"|COMMENT ON SCHEMA {_NAME}"
+    rf"|COMMENT ON SCHEMA {NAME}"
     # Supabase's own objects, and references to them
     r'|CREATE (OR REPLACE )?FUNCTION "?realtime"?\."?list_changes\b"?'
-    rf"|ALTER TABLE ONLY \S+ ADD CONSTRAINT {_NAME}"
+    rf"|ALTER TABLE ONLY \S+ ADD CONSTRAINT {NAME}"
     r'(?= FOREIGN KEY \([^()]*\) REFERENCES "?auth"?\."?users\b)'
 )
 #: pg_dump --clean starts with these.
-_CLEANING = _pattern(
-    rf"DROP\b|ALTER (FOREIGN )?TABLE (IF EXISTS )?(ONLY )?{_NAME}(\.{_NAME})?"
-    rf" (ALTER COLUMN {_NAME} )?DROP\b|SELECT pg_catalog\.lo_unlink\("
+_CLEANING = statement_pattern(
+    rf"DROP\b|ALTER (FOREIGN )?TABLE (IF EXISTS )?(ONLY )?{NAME}(\.{NAME})?"
+    rf" (ALTER COLUMN {NAME} )?DROP\b|SELECT pg_catalog\.lo_unlink\("
     r"|CREATE OR REPLACE VIEW \S+ AS SELECT NULL::"
 )
 #: A dump has rows for these extensions' own schemas or tables, which the target can lack.
@@ -71,30 +78,42 @@ _EXTENSION_OBJECTS = {
 _SUPABASE_SCHEMAS = {"auth", "storage", "supabase_functions"}
 #: Heroku and Supabase have these schemas in the server's search path.
 _EXTENSION_SCHEMAS = ("heroku_ext", "extensions")
-_TARGET = _pattern(
-    rf"(?:{_DEFINE} (?:OR REPLACE )?SCHEMA (?:IF NOT EXISTS )?(?P<schema>{_NAME}))"
+_TARGET = statement_pattern(
+    rf"(?:{_DEFINE} (?:OR REPLACE )?SCHEMA (?:IF NOT EXISTS )?(?P<schema>{NAME}))"
     rf"|(?:{_DEFINE} (?:\w+ ){{1,6}}?|COPY |INSERT INTO |SELECT pg_catalog\.setval\(')"
-    rf"(?P<parent>{_NAME})\.(?P<name>{_NAME})"
+    rf"(?P<parent>{NAME})\.(?P<name>{NAME})"
 )
-_EXTENSION = _pattern(rf"CREATE EXTENSION (?:IF NOT EXISTS )?({_NAME})(?:.*?\sSCHEMA ({_NAME}))?")
-_SCHEMA = _pattern(rf"CREATE SCHEMA (?:IF NOT EXISTS )?({_NAME})(?: AUTHORIZATION {_NAME})?\s*;")
-_DATABASE_SETTING = _pattern(rf"ALTER DATABASE ({_NAME}) (SET ({_NAME}).*)")
+_EXTENSION = statement_pattern(
+    rf"CREATE EXTENSION (?:IF NOT EXISTS )?({NAME})(?:.*?\sSCHEMA ({NAME}))?"
+)
+_SCHEMA = statement_pattern(
+    rf"CREATE SCHEMA (?:IF NOT EXISTS )?({NAME})(?: AUTHORIZATION {NAME})?\s*;"
+)
+_DATABASE_SETTING = statement_pattern(rf"ALTER DATABASE ({NAME}) (SET ({NAME}).*)")
 #: From pg_dump --disable-triggers. It needs a superuser, because it includes the foreign keys.
-_ALL_TRIGGERS = _pattern(rf"ALTER TABLE {_NAME}(?:\.{_NAME})? (?:(DISABLE)|ENABLE) TRIGGER ALL;")
-_TABLE = _pattern(r"CREATE (UNLOGGED )?TABLE\b")
-_SEARCH_PATH = _pattern(r"SET search_path\b|SELECT pg_catalog\.set_config\('search_path', ('')?")
+_ALL_TRIGGERS = statement_pattern(
+    rf"ALTER TABLE {NAME}(?:\.{NAME})? (?:(DISABLE)|ENABLE) TRIGGER ALL;"
+)
+_TABLE = statement_pattern(r"CREATE (UNLOGGED )?TABLE\b")
+_SEARCH_PATH = statement_pattern(
+    r"SET search_path\b|SELECT pg_catalog\.set_config\('search_path', ('')?"
+)
 #: These call the functions of generated columns and constraints, which can omit a schema.
-_CALLS_FUNCTIONS = _pattern(r"COPY\b|INSERT\b|CREATE (UNLOGGED )?TABLE\b.*\sGENERATED ALWAYS AS \(")
+_CALLS_FUNCTIONS = statement_pattern(
+    r"COPY\b|INSERT\b|CREATE (UNLOGGED )?TABLE\b.*\sGENERATED ALWAYS AS \("
+)
 #: With this, the owner could not refresh a view of a table with forced row-level security.
-_NO_ROW_SECURITY = _pattern(r"SET row_security = off;")
-_TRANSACTION = _pattern(r"(BEGIN|START)\b|(?:COMMIT|END|ROLLBACK|ABORT)(?: \w+)?\s*;")
-_ENCODING = _pattern(r"SET client_encoding\b")
-_CONNECT = _pattern(r"""\\c(?:onnect)? (?:-reuse-previous=on "dbname='(.*)'"|("[^"]*"|[^\s;]+))""")
-_IGNORED_COMMAND = _pattern(
+_NO_ROW_SECURITY = statement_pattern(r"SET row_security = off;")
+_TRANSACTION = statement_pattern(r"(BEGIN|START)\b|(?:COMMIT|END|ROLLBACK|ABORT)(?: \w+)?\s*;")
+_ENCODING = statement_pattern(r"SET client_encoding\b")
+_CONNECT = statement_pattern(
+    r"""\\c(?:onnect)? (?:-reuse-previous=on "dbname='(.*)'"|("[^"]*"|[^\s;]+))"""
+)
+_IGNORED_COMMAND = statement_pattern(
     r"\\((un)?restrict|encoding SQL_ASCII|q?echo|timing|pset|(un)?set (ON_ERROR_STOP|ECHO|QUIET))\b"
 )
-_ENCODING_COMMAND = _pattern(r"\\encoding '?([\w-]+)")
-_BOUNDARY = _pattern(r"-- PostgreSQL database (?:cluster )?dump( complete)?\s*\Z")
+_ENCODING_COMMAND = statement_pattern(r"\\encoding '?([\w-]+)")
+_BOUNDARY = statement_pattern(r"-- PostgreSQL database (?:cluster )?dump( complete)?\s*\Z")
 
 
 class DumpAdapter:
@@ -107,13 +126,16 @@ class DumpAdapter:
         installed: Mapping[str, InstalledExtension] | None = None,
         *,
         is_utf8: bool = False,
+        row_security: RowSecurity | None = None,
     ) -> None:
         self.extensions = ExtensionAdapter(installed or {})
+        self.row_security = row_security or RowSecurity()
         self.skipped: Counter[str] = Counter()
         self.has_header = False
         self._target, self._only, self._is_utf8 = target.encode(), only, is_utf8
         self._database = ""
         self._databases: set[str] = set()
+        self._locales: dict[str, str] = {}
         self._database_with_tables: str | None = None
         self._skipped_objects = {"_heroku"}
         self._schemas: set[str] = set()
@@ -145,10 +167,18 @@ class DumpAdapter:
                 text += b"\n" * (part.text.count(b"\n") - text.count(b"\n"))
             yield text
         self._check_complete()
-        # The settings of pg_dumpall's databases precede the tables, which select the database.
-        source = self._only or self._database_with_tables or self._database
         yield after_data
-        yield b"".join(text for database, text in self._settings if source in ("", database))
+        yield b"".join(text for database, text in self._settings if self._source in ("", database))
+
+    @property
+    def locale(self) -> str | None:
+        """After `adapt`, the source's `locale_options`. None: the dump does not name them."""
+        return self._locales.get(self._source)
+
+    @property
+    def _source(self) -> str:
+        """The settings of pg_dumpall's databases precede the tables, which select the database."""
+        return self._only or self._database_with_tables or self._database
 
     def _check_complete(self) -> None:
         if self._open_dumps > 0:
@@ -185,6 +215,12 @@ class DumpAdapter:
         if found := _DATABASE_SETTING.match(text):
             self._note_setting(found)
             return b""
+        if found := CREATE_DATABASE.match(text):
+            self._locales[_unquoted(found[1])] = locale_options(found[2])
+        if self._is_selected(self._database):
+            self.row_security.observe(text)
+            if found := _PUBLIC_ROUTINES.match(text):
+                return _optional(self.extensions.redirected(b"".join(found.groups(b""))))
         if (reason := self._skip_reason(text)) is not None:
             self.skipped.update([reason] if reason else [])
             return b""
@@ -195,6 +231,8 @@ class DumpAdapter:
             self._check_single_database()
         elif found := _TRANSACTION.match(text):
             self._transaction_line = part.line if found[1] else 0
+        if not (text := self.row_security.adapted(text)):
+            self.skipped["policies for other roles"] += 1
         return self._rewritten(self.extensions.redirected(text))
 
     def _search_path_for(self, text: bytes) -> bytes:

@@ -12,15 +12,16 @@ import signal
 import sys
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from diegod.database_tools import system
+from diegod.database_tools import dump_locale, system
 from diegod.database_tools.dump_extensions import INSTALLED_QUERY, InstalledExtension
 from diegod.database_tools.dump_formats import detect_format, sql_of
 from diegod.database_tools.dump_hints import DumpHints
+from diegod.database_tools.dump_packing import HEAD_BYTES
 from diegod.database_tools.dump_repairs import PsqlErrors
 from diegod.database_tools.dump_rules import SKIPPED_MARK, DumpAdapter
 from diegod.database_tools.export_archive import Upload, read_upload
@@ -39,15 +40,20 @@ from diegod.database_tools.pipes import (
     ProcessFailedError,
     PsqlSession,
     in_database,
+    peek,
     pipe_through,
     read_frames,
 )
+from diegod.database_tools.postgres_settings import LOCALE
+from diegod.database_tools.row_security import UNENFORCED_TABLES, RowSecurity
 from diegod.database_tools.session_options import pg_options
 from diegod.database_tools.sql import identifier
 from diegod.database_tools.system import DatabaseToolError
 
 #: For the repairs: the command `db update NAME`, and the extensions that it accepts.
 UPDATE_VARIABLE, ACCEPTED_VARIABLE = "UPDATE_COMMAND", "ACCEPTED_EXTENSIONS"
+#: The value of `db import --row-security`.
+ROW_SECURITY_VARIABLE = "ROW_SECURITY"
 
 #: The cell stops the task of a lost client after 15 s.
 _LOCK_TIMEOUT_S = 40
@@ -139,17 +145,19 @@ def _existing(session: PsqlSession, targets: Sequence[_Target]) -> list[_Target]
 
 def _stage(control: PsqlSession, targets: Sequence[_Target], upload: Upload) -> None:
     """Fill the staging databases, and write the result."""
-    major = int(control.query("show server_version_num")) // 10_000
     existing, tables, skipped = _existing(control, targets), 0, Counter[str]()
     for target, dump in zip(targets, upload.dumps, strict=True):
         try:
-            control.query(f"create database {target.staging}")
-            if target in existing:
-                _copy_existing(control, target)
-            skipped += _fill(target.staging, dump, upload.only, DumpHints(major))
+            found, sql = sql_of(dump, system.warn)
+            head, sql = peek(sql, HEAD_BYTES)
+            locale = dump_locale.first_locale(head)
+            locale = _create_staging(control, target, locale, exists=target in existing)
+            adapter = _fill(target.staging, found, sql, upload.only)
+            _check_locale(target.staging, locale, adapter.locale)
         except DatabaseToolError as error:
             place = f"\nThat is in the archive's database {target.name}" * (len(targets) > 1)
             raise DatabaseToolError(f"{error}{place}") from None
+        skipped += adapter.skipped
         tables += int(_query(target.staging, _TABLE_COUNT))
     result = {"tables": tables, "skipped": dict(skipped.most_common(50))}
     Path(IMPORT_RESULT_FILE).write_text(json.dumps(result), "utf-8")
@@ -170,6 +178,36 @@ def _query(database: str, script: str) -> str:
         return session.query(script)
 
 
+def _create_staging(control: PsqlSession, target: _Target, locale: str, *, exists: bool) -> str:
+    """Create the database with these `locale_options` if possible. Return those that it has."""
+    create, applied = f"create database {target.staging}", ""
+    # Another locale needs template0, which lacks the extensions that only the superuser can create.
+    copied = ("template1", *[target.name] * exists)
+    if locale and all(_query(each, _SUPERUSER_EXTENSIONS) == "plpgsql" for each in copied):
+        with suppress(DatabaseToolError):  # the image lacks the locale
+            _query("postgres", f"{create} template template0 encoding 'UTF8' {locale}")
+            applied = locale
+    if not applied:
+        control.query(create)
+    if exists:
+        _copy_existing(control, target)
+    return applied
+
+
+def _check_locale(staging: str, applied: str, source: str | None) -> None:
+    if source is None or source == applied:
+        return
+    why = f"the database has the locale {applied or LOCALE}, not the source's {source or LOCALE}"
+    if dump_locale.has_other_case_mapping(source + applied) and (
+        columns := _query(staging, dump_locale.CASE_COLUMNS_QUERY)
+    ):
+        raise DatabaseToolError(
+            f"{why}, so these generated columns could get other values: {columns[:500]}. To accept "
+            "that, import SQL without CREATE DATABASE, as from: pg_restore -f - FILE"
+        )
+    system.warn(f"{why}, so text can sort in another order")
+
+
 def _copy_existing(control: PsqlSession, target: _Target) -> None:
     """Copy the database. Without tables, it can still have extensions, functions and settings."""
     name, staging = target.name, target.staging
@@ -185,7 +223,7 @@ def _copy_existing(control: PsqlSession, target: _Target) -> None:
         selection = ("--schema-only", "--exclude-schema=*")  # the settings remain to be copied
     existing = pipe_through(iter(()), *in_database(name), "pg_dump", "--create", *selection)
     adapter = DumpAdapter(staging, "", _installed_extensions(staging))
-    if errors := _load(staging, adapter.adapt(existing), has_line_numbers=False):
+    if errors := _load(staging, adapter.adapt(existing), has_line_numbers=False)[0]:
         raise DatabaseToolError("copying the existing objects: " + "\n".join(errors.lines))
 
 
@@ -194,14 +232,23 @@ def _installed_extensions(database: str) -> dict[str, InstalledExtension]:
     return {name: InstalledExtension(*fields) for name, fields in found.items()}
 
 
-def _fill(staging: str, dump: Iterator[bytes], only: str, hints: DumpHints) -> Counter[str]:
-    """Load a dump. Return the number of skipped statements by topic."""
-    found, sql = sql_of(dump, system.warn)
-    adapter = DumpAdapter(staging, only, _installed_extensions(staging), is_utf8=found == "utf-16")
+def _fill(staging: str, found: str, sql: Iterator[bytes], only: str) -> DumpAdapter:
+    """Load the SQL of a dump whose format is `found`."""
+    hints = DumpHints(int(_query(staging, "show server_version_num")) // 10_000)
+    roles = json.loads(_query(staging, "select json_agg(rolname) from pg_roles"))
+    adapter = DumpAdapter(
+        staging,
+        only,
+        _installed_extensions(staging),
+        is_utf8=found == "utf-16",
+        row_security=RowSecurity(os.environ[ROW_SECURITY_VARIABLE], roles),
+    )
     script = adapter.adapt(hints.observe(sql))
-    if errors := _load(staging, script, has_line_numbers=found != "archive"):
+    errors, rejected = _load(staging, script, has_line_numbers=found != "archive")
+    if errors:
         repairs = _repairs(staging, errors, {*adapter.extensions.requested})
         raise DatabaseToolError("\n".join((*errors.lines, *hints.lines(), *repairs)))
+    _secure_rows(staging, adapter.row_security, rejected)
     for name, schema in adapter.extensions.moved().items():
         system.warn(
             f"the extension {name} is in the schema {schema}, not "
@@ -213,7 +260,16 @@ def _fill(staging: str, dump: Iterator[bytes], only: str, hints: DumpHints) -> C
         _query(staging, "analyze")
     except DatabaseToolError as error:
         system.warn(f"ANALYZE failed, so queries can be slow: {error}")
-    return adapter.skipped
+    return adapter
+
+
+def _secure_rows(staging: str, row_security: RowSecurity, rejected: Sequence[str]) -> None:
+    """It follows the load, so that the materialized views and the constraints see all rows."""
+    tables = _query(staging, f"select json_agg(name) from {UNENFORCED_TABLES}")
+    row_security.require_choice(json.loads(tables or "[]"), rejected)
+    if row_security.mode == "enforce":
+        force = "select format('alter table %s force row level security', name)"
+        _query(staging, f"{force} from {UNENFORCED_TABLES} \\gexec\n")
 
 
 def _repairs(staging: str, errors: PsqlErrors, requested: set[str]) -> list[str]:
@@ -226,26 +282,29 @@ def _repairs(staging: str, errors: PsqlErrors, requested: set[str]) -> list[str]
     return [*errors.repairs(os.environ[UPDATE_VARIABLE], accepted, locks)]
 
 
-def _load(staging: str, sql: Iterator[bytes], *, has_line_numbers: bool) -> PsqlErrors | None:
-    """Run a script. Return the errors if psql has failed, although the script was readable."""
+def _load(
+    staging: str, sql: Iterator[bytes], *, has_line_numbers: bool
+) -> tuple[PsqlErrors | None, list[str]]:
+    """Run a readable script. Return the errors if psql has failed, and the skipped statements."""
     # The commit of the swap flushes all earlier commits. \restrict disables psql's commands.
     setup = ("-cset synchronous_commit = off", f"-c\\restrict {os.urandom(16).hex()}")
     psql = ("psql", "-Xqw", "-vON_ERROR_STOP=1", "-vVERBOSITY=verbose", "-o/dev/null", *setup)
     chunks = pipe_through(sql, *psql, "-f-", staging, merges_errors=True)
     output = io.BufferedReader(ChunkReader(chunks))
-    errors = PsqlErrors(has_line_numbers=has_line_numbers)
+    errors, rejected = PsqlErrors(has_line_numbers=has_line_numbers), []
     try:
         for raw in iter(partial(output.readline, CHUNK_BYTES), b""):
             line = raw[:500].decode(errors="replace").rstrip()
             if skipped := line.partition(SKIPPED_MARK)[2]:
                 system.warn(f"skipped {skipped}")
+                rejected.append(skipped)
             else:
                 errors.add(line)
     except ProcessFailedError as error:
         if not errors.lines:
             errors.add(str(error))
-        return errors
-    return None
+        return errors, rejected
+    return None, rejected
 
 
 def _swap_with_retries(targets: Sequence[_Target]) -> bool:

@@ -5,6 +5,7 @@ import shlex
 from diegod.contracts.database import OmittedDatabases, SampleStatements
 from diegod.database_tools import layout
 from diegod.database_tools.layout import CONSOLE_ROLE, DATABASE
+from diegod.database_tools.row_security import UNENFORCED_TABLES
 from diegod.database_tools.session_options import SUPERUSER_ENV
 from diegod.database_tools.setting_rules import postgres_objection
 from diegod.specs.databases.engine import ManagedEngine
@@ -79,6 +80,9 @@ def _as_superuser(*command: str) -> tuple[str, ...]:
 #: Only the superuser can read all rows of a table with forced row-level security.
 _PG_DUMP = _as_superuser("pg_dump", "-Fc")
 _LIST = (*_as_superuser("psql", "-XAt", f"-c{_DATABASES}"), "postgres")
+_UNENFORCED = f"""select concat(nullif(current_database(), '{DATABASE}') || '.', name)
+    from {UNENFORCED_TABLES}"""  # noqa: S608
+_EACH_DATABASE = f'{shlex.join(_LIST)} | while IFS= read -r name; do "$@" "$name"; done'
 
 POSTGRES = ManagedEngine(
     name="postgres",
@@ -110,6 +114,10 @@ POSTGRES = ManagedEngine(
     export_command=(*_PG_DUMP, DATABASE),
     export_diagnosis=_as_superuser("psql", "-XAt", f"-c{_EXPORT_NEEDS}"),
     omitted_databases=OmittedDatabases(_LIST, (DATABASE,), _PG_DUMP),
+    row_security_command=(
+        *("sh", "-c", _EACH_DATABASE, "sh"),
+        *_as_superuser("psql", "-XAt", f"-c{_UNENFORCED}"),
+    ),
     setting_objection=postgres_objection,
     memory_settings=tuple(_MEMORY_SETTINGS.split()),
     extensions=tuple(_EXTENSIONS.split()),

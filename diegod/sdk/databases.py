@@ -144,12 +144,27 @@ class DatabaseMethods:
         return result
 
     async def db_import(
-        self, name: str, dump: File | BinaryIO, *, new_name: str = "", only: str = ""
+        self,
+        name: str,
+        dump: File | BinaryIO,
+        *,
+        new_name: str = "",
+        only: str = "",
+        row_security: str = "",
     ) -> ImportResult:
-        """Import a dump into a database without tables, or into the new database `new_name`."""
+        """Import a dump into a database without tables, or into the new database `new_name`.
+
+        `row_security` is "enforce", "enforce:ROLE,ROLE" or "bypass", for a dump with policies.
+        """
         caller, source = self._caller, _path_or_stream(dump)
         return await import_dump(
-            caller, caller.connected, name, source, new_name=new_name, only=only
+            caller,
+            caller.connected,
+            name,
+            source,
+            new_name=new_name,
+            only=only,
+            row_security=row_security,
         )
 
     async def db_export(self, name: str, dump: File | BinaryIO) -> None:

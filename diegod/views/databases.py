@@ -19,6 +19,7 @@ from diegod.views.tables import Column, RecordView
 
 _UNKNOWN = "unknown"
 _FAILOVERS_SHOWN = 5
+_TABLES_SHOWN = 10
 _STATE_NOTES = {
     DatabaseState.UNKNOWN: (
         "its cell is missing or unreachable, runs an earlier release, or has no current report"
@@ -71,6 +72,7 @@ def database_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
     yield "apps", ", ".join(row.apps) or "none"
     yield "other workloads", ", ".join(row.workloads)
     yield "read-only", ", ".join(row.read_only)
+    yield "row-level security", _row_security_text(row.unenforced_policy_tables or ())
     yield from member_fields(row) if row.members else [("cell", row.cell_id)]
     yield "volume", row.volume
     yield "tools", _tools_text(row)
@@ -78,6 +80,13 @@ def database_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
         yield "image", f"had the newest packages {_ago(row.image_checked_at, now)}"
     yield from server_fields(row)
     yield from recovery_fields(row, now)
+
+
+def _row_security_text(tables: Sequence[str]) -> str:
+    more = len(tables) - _TABLES_SHOWN
+    names = ", ".join(tables[:_TABLES_SHOWN]) + f", and {more} more (see -o json)" * (more > 0)
+    fix = "To enforce it, run in diegod db shell: alter table TABLE force row level security"
+    return names and f"writable bindings bypass it in {names}. {fix}"
 
 
 def member_fields(row: DatabaseSummary) -> Iterator[tuple[str, str]]:

@@ -1,6 +1,7 @@
 """`db import` and `db export` on real servers."""
 
 import gzip
+import json
 import re
 import shlex
 import subprocess
@@ -72,8 +73,9 @@ def test_a_dump_from_heroku_is_imported_exported_and_imported_again(db, tmp_path
         assert reason in error_of(db, "import", "shop", "-", given=given)
     assert db.sql("shop", f"{TABLES}; {DATABASES}") == "0\napp"
 
-    report = db.run("import", "shop", "-", given=gzip.compress(dump)).err
-    for skipped in ("postgis", "postgres_fdw", "analysts", "owners", "event triggers", "_heroku"):
+    choice = ("--row-security", "enforce:public")
+    report = db.run("import", "shop", "-", *choice, given=gzip.compress(dump)).err
+    for skipped in ("postgis", "postgres_fdw", "policies", "owners", "event triggers", "_heroku"):
         assert skipped in report
     assert "not-for-logs" not in report
     assert db.sql("shop", CONTENT) == EXPECTED
@@ -152,10 +154,81 @@ def test_the_formats_of_pg_dump_pg_dumpall_and_supabase_are_imported(db):
         assert db.sql("shop", "select md5(x) from t") == expected, command
 
     db.sql("shop", "drop table t")
-    report = db.run("import", "shop", str(DUMPS / "supabase.sql")).err
+    supabase = ("import", "shop", str(DUMPS / "supabase.sql"), "--row-security")
+    assert "Own profile" in error_of(db, *supabase, "enforce")
+    report = db.run(*supabase, "bypass").err
     for text in ("profiles_id_fkey", "content of auth", "cannot be verified"):
         assert text in report
     assert db.sql("shop", "select name, uuid_nil() <> id from profiles") == "original|t"
+
+
+TENANTS = """
+    create role migrator; create role web; create role admin;
+    create database source; \\c source
+    create table invoices (tenant text, is_draft bool);
+    insert into invoices values ('ann', false), ('ann', true), ('bob', false);
+    alter table invoices owner to migrator, enable row level security;
+    grant select on invoices to web;
+    create policy own on invoices using (tenant = current_setting('app.tenant'));
+    create policy no_drafts on invoices as restrictive to web using (not is_draft);
+    create policy everything on invoices to admin using (true);
+    create view listed as table invoices;
+    create materialized view total as select count(*) from invoices;
+    create function counted() returns int security definer return (select count(*) from invoices);
+    revoke all on function counted from public;
+"""
+AS_TENANT = """
+    set app.tenant = 'ann'; select count(*) from invoices; select count(*) from listed;
+    select counted(); table total; select has_function_privilege('public', 'counted()', 'execute')
+"""
+
+
+def dump_of(db, server, database, script):
+    psql = ("exec", "-i", server, "--", "psql", "-vON_ERROR_STOP=1")
+    db.cluster.dev.run(*psql, given=script.encode()).succeeded()
+    return db.cluster.run("exec", server, "--", "pg_dump", "-Fc", database).stdout
+
+
+def test_an_import_weakens_no_row_level_security(db):
+    def unenforced():
+        return json.loads(db.run("show", "shop", "-o", "json").out)["unenforced_policy_tables"]
+
+    db.run("create", "shop", "-m", "128")
+    dump = dump_of(db, "shop", "source", TENANTS)
+    dump_of(db, "shop", "app", "drop database source; drop role migrator, web, admin")
+    command = ("import", "shop", "-", "--row-security")
+    assert "public.invoices" in error_of(db, "import", "shop", "-", given=dump)
+    assert "admin, web" in error_of(db, *command, "enforce", given=dump)
+    assert "no policy is for wbe" in error_of(db, *command, "enforce:wbe", given=dump)
+    assert db.attempt(*command, "enforced", given=dump).status == 2
+    assert db.sql("shop", f"{TABLES}; {DATABASES}") == "0\napp"
+
+    db.run(*command, "enforce:web", given=dump)
+    assert (db.sql("shop", AS_TENANT).split(), unenforced()) == (["1", "1", "1", "3", "f"], [])
+
+    replace_database(db, "shop")
+    db.run(*command, "bypass", given=dump)
+    export_and_import(db, "shop")
+    assert db.sql("shop", AS_TENANT).split() == ["3", "3", "3", "3", "f"]
+    assert unenforced() == ["public.invoices"]
+    assert "bypass it in public.invoices" in db.run("show", "shop").out
+
+
+def test_text_retains_its_characters_its_order_and_its_case(db):
+    table = """create table t (name text, folded text generated always as (lower(name)) stored);
+        insert into t values ('a'), ('B'), ('É');"""
+    db.run("create", "shop", "-m", "128")
+    create = "create database source template template0 encoding 'LATIN1' locale 'C'"
+    dump = dump_of(db, "shop", "source", f"{create};\n\\c source\n\\encoding UTF8\n{table}")
+    for size in range(300, len(dump), 300):
+        assert "truncated" in error_of(db, "import", "shop", "-", given=dump[:size])
+    db.run("import", "shop", "-", given=dump)
+    assert db.sql("shop", "select folded from t order by name").split() == ["b", "a", "É"]
+
+    replace_database(db, "shop")
+    source = "CREATE DATABASE d WITH LOCALE = '{}.UTF-8';\n\\connect d\n" + table
+    assert "t.folded" in error_of(db, "import", "shop", "-", given=source.format("tr_TR").encode())
+    assert "de_DE" in db.run("import", "shop", "-", given=source.format("de_DE").encode()).err
 
 
 UNUSUAL = """

@@ -38,6 +38,15 @@ async def import_(
             "all of an archive from db export).",
         ),
     ] = "",
+    row_security: Annotated[
+        str,
+        typer.Option(
+            "--row-security",
+            metavar="enforce[:ROLES]|bypass",
+            help="Whether PostgreSQL's row-level policies apply to bindings. ROLES are the app's "
+            "roles in the source (default: stop if the dump needs this choice).",
+        ),
+    ] = "",
 ) -> None:
     """Load a dump into an empty database.
 
@@ -61,7 +70,9 @@ async def import_(
     dump = io.FileIO(0, closefd=False) if file == "-" else Path(file)
     async with session.client() as client:
         with cancelled_by_sigterm():
-            result = await import_dump(session, client, name, dump, new_name=new_name, only=only)
+            result = await import_dump(
+                session, client, name, dump, new_name=new_name, only=only, row_security=row_security
+            )
         await print_result(session, client, result.name)
     session.say(f"imported {result.tables} table{'s' * (result.tables != 1)} into {result.name}")
 

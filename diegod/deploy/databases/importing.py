@@ -11,7 +11,11 @@ from typing import TYPE_CHECKING, BinaryIO
 
 from diegod.database_tools.dump_formats import detect_format
 from diegod.database_tools.dump_packing import detect_packing
-from diegod.database_tools.import_dump import ACCEPTED_VARIABLE, UPDATE_VARIABLE
+from diegod.database_tools.import_dump import (
+    ACCEPTED_VARIABLE,
+    ROW_SECURITY_VARIABLE,
+    UPDATE_VARIABLE,
+)
 from diegod.database_tools.layout import (
     CONSOLE_ROLE,
     HAS_TABLES,
@@ -19,6 +23,7 @@ from diegod.database_tools.layout import (
     LOAD_FAILED,
     REPOSITORY_KEY,
 )
+from diegod.database_tools.row_security import CHOICE
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task, image_cells
 from diegod.deploy.databases.configuration import warn_of_lost_settings
@@ -73,6 +78,7 @@ async def import_dump(
     *,
     new_name: str = "",
     only: str = "",
+    row_security: str = "",
 ) -> ImportResult:
     """Import into `name`, or into `new_name`, which is created if necessary.
 
@@ -80,6 +86,7 @@ async def import_dump(
     `only` selects a database in a dump that has several.
     """
     original = database = _require_import(await find_database(client, name))
+    _check_row_security(database, row_security)
     async with open_dump(
         source, detect_packing if database.engine.tools else detect_format
     ) as upload:
@@ -93,6 +100,7 @@ async def import_dump(
         definition.environment_variables.update(
             {UPDATE_VARIABLE: update, ACCEPTED_VARIABLE: " ".join(database.engine.extensions)}
         )
+        definition.environment_variables[ROW_SECURITY_VARIABLE] = row_security
         task = await run.finish(definition)
     if not task.failed:
         result = ImportResult(database.name, warnings=(*run.warnings,), **json.loads(task.result))
@@ -109,7 +117,9 @@ async def import_dump(
         return result
     if task.exit_status == HAS_TABLES:
         arguments = [str(source) if isinstance(source, Path) else "-"]
-        raise await _has_tables_error(client, database, arguments + ["--only", only] * bool(only))
+        arguments += ["--only", only] * bool(only)
+        arguments += ["--row-security", row_security] * bool(row_security)
+        raise await _has_tables_error(client, database, arguments)
     why = f"the import into {database.name} {failure_text(task, task.definition)}"
     if task.exit_status == LOAD_FAILED:
         why = f"the import into {database.name} failed, and changed nothing"
@@ -132,6 +142,15 @@ def _require_import(database: StoredDatabase) -> StoredDatabase:
             f"{titles}. To run a file of commands: {database.command('db shell')} < FILE",
         )
     return database
+
+
+def _check_row_security(database: StoredDatabase, choice: str) -> None:
+    if choice and not database.engine.row_security_command:
+        why = f"{database.engine.title} has no row-level security. Omit --row-security"
+        raise DeployError(Reason.INVALID_REQUEST, why)
+    if choice and not CHOICE.fullmatch(choice):
+        why = f'--row-security must be enforce, enforce:ROLE,ROLE or bypass, not "{choice}"'
+        raise DeployError(Reason.INVALID_REQUEST, one_line(why))
 
 
 async def _find_or_create(

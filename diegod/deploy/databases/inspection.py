@@ -13,11 +13,17 @@ from diegod.deploy.databases.bound_apps import bound_apps, stored_bindings
 from diegod.deploy.databases.programs import run_in_server
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
 from diegod.deploy.databases.sessions import session_of
-from diegod.deploy.databases.summary import DatabaseSummary, summary_of, with_bindings
+from diegod.deploy.databases.summary import (
+    DatabaseState,
+    DatabaseSummary,
+    summary_of,
+    with_bindings,
+)
 from diegod.deploy.lookup.replica_cells import read_presence
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models.databases.servers import tool_command
 from diegod.models.errors import DomainError
+from diegod.models.hints.printable import one_line
 from diegod.status.quorum import cells_needed_for_quorum, cells_with_store_elsewhere
 from diegod.v1.database_pb2 import SessionReport
 
@@ -32,13 +38,29 @@ async def show_database(
 ) -> DatabaseSummary:
     """Return a database's summary. The default domain is the caller's. Raises DeployError.
 
-    `with_queries` adds the text of the sessions' queries, if the caller may exec in the server.
+    `with_queries` adds the text of the sessions' queries and the `unenforced_policy_tables`, if the
+    caller may exec in the server.
     """
     database = await find_database(client, name, domain, with_reports=True)
     (summary,) = await summarize(client, [database])
     if with_queries and summary.sessions:
-        return await _with_queries(client, database, summary)
+        summary = await _with_queries(client, database, summary)
+    if with_queries and summary.state is DatabaseState.RUNNING:
+        tables = await _unenforced_policy_tables(client, database)
+        summary = replace(summary, unenforced_policy_tables=tables)
     return summary
+
+
+async def _unenforced_policy_tables(
+    client: "Client", database: StoredDatabase
+) -> tuple[str, ...] | None:
+    if not (command := database.known_engine and database.known_engine.row_security_command):
+        return None
+    try:
+        reading = run_in_server(client, database, "list its tables", command)
+        return (*map(one_line, (await asyncio.wait_for(reading, _QUERIES_TIMEOUT_S)).splitlines()),)
+    except (DomainError, TimeoutError):  # a reader, or a server in trouble
+        return None
 
 
 async def _with_queries(

@@ -140,6 +140,8 @@ class DatabaseSummary:
     engine_title: str = ""  # such as PostgreSQL
     has_archive: bool = False  # `db restore` works. Otherwise, only volume backups protect it
     missing_plugin: str = ""  # why this client cannot use its engine, with the fix
+    #: The tables whose row-level policies do not apply to writable bindings. Only operators get it.
+    unenforced_policy_tables: tuple[str, ...] | None = None
 
     def form(self) -> dict[str, Any]:
         """Return the output of `db show -o json`: every field, with times in RFC 3339."""

@@ -15,6 +15,8 @@ class ManagedEngine(DatabaseEngine):
     tools: str = ""  # empty: they are part of `diegod.database_tools`
     #: Prints what the failed export of the named database needs: MEGABYTES|[SETTING=VALUE]
     export_diagnosis: tuple[str, ...] = ()
+    #: Prints a line for each table whose policies do not apply to writable bindings.
+    row_security_command: tuple[str, ...] = ()
     memory_settings: tuple[str, ...] = ()  # a restore with less memory omits them
     extensions: tuple[str, ...] = ()  # those that `--extension` accepts
     #: The start of some extensions' names, and a package that only their images have.

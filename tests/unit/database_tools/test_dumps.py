@@ -90,6 +90,7 @@ def test_windows_conversions_are_undone(encoding, newline):
         (b"REDIS0011", "RDB"),
         (b"PGDMP\x01\x11\0", "newer"),
         ("PGDMP\x01".encode("utf-16"), "PowerShell"),
+        ("SELECT 'Zoë';".encode().decode("cp850").encode("utf-16"), "corrupted"),
         (tarred(b"PGDMP", ["dump/toc.dat"]), "directory format"),
         (tarred(DUMP, ["a.sql", "b.sql"]), "several files"),
         (b"pg_dump: error: connection failed", "starts with 'pg_dump: error"),
@@ -196,6 +197,23 @@ def test_line_numbers_are_retained():
 )
 def test_similar_statements_are_unchanged(script):
     assert adapted(decoded(script)) == script + b"\n"
+
+
+@pytest.mark.parametrize(
+    ("statement", "retained"),
+    [
+        (b"REVOKE ALL ON FUNCTION s.f(a int) FROM PUBLIC;", b"REVOKE ALL ON FUNCTION s.f(a int)"),
+        (b"GRANT ALL ON PROCEDURE s.p() TO PUBLIC;", b"GRANT ALL ON PROCEDURE"),
+        (
+            b"ALTER DEFAULT PRIVILEGES FOR ROLE u REVOKE ALL ON FUNCTIONS FROM PUBLIC;",
+            b"ALTER DEFAULT PRIVILEGES REVOKE ALL",
+        ),
+        (b"GRANT ALL ON FUNCTION s.f() TO u;", b""),
+        (b"GRANT ALL ON TABLE t TO PUBLIC;", b""),
+    ],
+)
+def test_only_the_public_privileges_of_routines_are_retained(statement, retained):
+    assert retained in adapted(statement) if retained else not adapted(statement).strip()
 
 
 def test_one_database_of_pg_dumpall_is_selected():
