@@ -32,6 +32,13 @@ _POSTGRES_REJECTED = {
         logging_collector log_destination lc_messages track_activities track_counts
         """,
 }
+#: Patroni replaces a lower value with its default, and only logs that.
+_PATRONI_MINIMUMS = {
+    "max_connections": 25,
+    "max_locks_per_transaction": 32,
+    "max_worker_processes": 2,
+}
+_PATRONI_BOOLEANS = ("on", "off", "true", "false", "yes", "no", "1", "0")
 _VALKEY_ACCEPTED = """
     maxmemory maxmemory-* lfu-* active-expire-effort lazyfree-* activedefrag active-defrag-*
     notify-keyspace-events databases maxclients timeout tcp-keepalive client-*-limit
@@ -49,6 +56,16 @@ def postgres_objection(name: str, value: str) -> str:
     if name == "wal_level" and value.lower() not in ("replica", "logical"):
         return "the archive needs replica or logical"
     return next((why for why, names in _POSTGRES_REJECTED.items() if _matches(name, names)), "")
+
+
+def patroni_objection(name: str, value: str) -> str:
+    """Return why Patroni would ignore a setting that a single server can have, or ""."""
+    if minimum := _PATRONI_MINIMUMS.get(name):
+        is_valid = re.fullmatch(r"[1-9][0-9]{0,9}", value) and int(value) >= minimum
+        return "" if is_valid else f"use a whole number of at least {minimum}"
+    if name == "track_commit_timestamp" and value.lower() not in _PATRONI_BOOLEANS:
+        return "use on or off"
+    return ""
 
 
 def archive_interval_s(value: str) -> int | None:

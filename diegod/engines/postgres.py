@@ -7,7 +7,7 @@ from diegod.database_tools import layout
 from diegod.database_tools.layout import CONSOLE_ROLE, DATABASE
 from diegod.database_tools.row_security import UNENFORCED_TABLES
 from diegod.database_tools.session_options import SUPERUSER_ENV
-from diegod.database_tools.setting_rules import postgres_objection
+from diegod.database_tools.setting_rules import patroni_objection, postgres_objection
 from diegod.specs.databases.engine import ManagedEngine
 
 _MAJOR = "17"
@@ -127,4 +127,5 @@ POSTGRES = ManagedEngine(
     samples=_SAMPLES,
     has_archive=True,
     member_packages=("patroni", "python3-etcd", "etcd-server"),
+    member_objection=patroni_objection,
 )

@@ -184,6 +184,7 @@ def test_all_members_get_the_settings_and_a_bad_one_is_undone(db):
     assert db.sql(shown).split() == ["130", "5MB", "6378168"]
     db.run(f"db update {NAME} --set max_connections=110")
     assert db.sql("show max_connections") == "110"
+    rejected(db, f"db update {NAME} --set max_connections=20", 2, "at least 25")
     assert db.violations() == []
 
 

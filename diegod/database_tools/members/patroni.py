@@ -188,6 +188,7 @@ def _first_configuration() -> dict[str, Any]:
         "synchronous_mode_strict": not is_converting,
         CONVERTING: is_converting,
         shared_settings.MARK: shared_settings.listed(),
+        "ignore_slots": [shared_settings.LOGICAL_SLOTS],
         "postgresql": {
             "use_slots": False,
             "parameters": parameters | {"wal_keep_size": f"{_retained_wal_mb()}MB"},

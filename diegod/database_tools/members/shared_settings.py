@@ -1,4 +1,4 @@
-"""Stores those of an operator's settings that Patroni accepts only from its store.
+"""Stores the settings that Patroni accepts only from its store, including an operator's.
 
 Each member stores its own before it starts, so a rollback restores the earlier ones.
 """
@@ -18,6 +18,8 @@ NAMES = (
 )
 #: In Patroni's configuration: those that come from `db update --set`.
 MARK = "diegod_settings"
+#: An entry of `ignore_slots`. Patroni drops all other replication slots.
+LOGICAL_SLOTS = {"type": "logical"}
 _KEY = "/service/db/config"
 
 
@@ -28,7 +30,10 @@ def listed() -> dict[str, str]:
 def publish(store: int) -> None:
     """Update the configuration through a member's etcd, unless Patroni's local copy is current."""
     copy = Path(PGDATA, "patroni.dynamic.json")
-    if not copy.exists() or json.loads(copy.read_text("utf-8")).get(MARK, {}) == listed():
+    if not copy.exists():
+        return
+    config = json.loads(copy.read_text("utf-8"))
+    if config.get(MARK, {}) == listed() and LOGICAL_SLOTS in config.get("ignore_slots", ()):
         return
     while True:
         try:
@@ -45,4 +50,6 @@ def _update(store: int) -> None:
         for name in config.get(MARK, ()):
             parameters.pop(name, None)
         parameters.update(listed())
+        if LOGICAL_SLOTS not in (ignored := config.setdefault("ignore_slots", [])):
+            ignored.append(LOGICAL_SLOTS)
         etcd.write(_KEY, json.dumps(config | {MARK: listed()}), store)

@@ -32,6 +32,17 @@ def valid_configuration(
     return merged_configuration(record, settings, extensions)
 
 
+def require_member_settings(engine: ManagedEngine, settings: Mapping[str, str]) -> None:
+    """Raise DeployError if the members of a replicated database would ignore a setting."""
+    problems = [
+        one_line(f"--set {name}={value}: with replicas, {why}")
+        for name, value in sorted(settings.items())
+        if value and (why := engine.member_objection(name.lower(), value))
+    ]
+    if problems:
+        raise DeployError(Reason.INVALID_REQUEST, "nothing was changed", problems)
+
+
 async def check_settings(
     client: "Client", database: StoredDatabase, settings: Mapping[str, str], memory_mb: int
 ) -> None:

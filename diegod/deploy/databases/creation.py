@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from diegod.database_tools.layout import MEMBERS, REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import image_cells
-from diegod.deploy.databases.configuration import valid_configuration
+from diegod.deploy.databases.configuration import require_member_settings, valid_configuration
 from diegod.deploy.databases.images import engine_image
 from diegod.deploy.databases.member_machines import require_bbs_majority, require_machines
 from diegod.deploy.databases.records import (
@@ -166,6 +166,7 @@ async def _create_members(
     found: StoredDatabase | None,
     options: DatabaseOptions,
 ) -> StoredDatabase:
+    require_member_settings(engine, options.settings)
     await check_new_server(client, name, "")
     if found and found.cell_ids and not found.has_members:
         fix = f"Run {found.command('db create')}, then {found.command('db update', '--replicas 3')}"

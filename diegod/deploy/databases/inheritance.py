@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from diegod.database_tools.layout import REPOSITORY_KEY
 from diegod.deploy.caller import Caller
-from diegod.deploy.databases.configuration import valid_configuration
+from diegod.deploy.databases.configuration import require_member_settings, valid_configuration
 from diegod.deploy.databases.creation import DatabaseOptions
 from diegod.deploy.databases.member_machines import require_bbs_majority, require_machines
 from diegod.deploy.databases.records import StoredDatabase
@@ -14,6 +14,7 @@ from diegod.deploy.databases.server import server_memory_mb
 from diegod.deploy.errors import DeployError
 from diegod.models.definitions.field_formats import NewerFields
 from diegod.models.errors import Reason
+from diegod.specs.databases.configuration import merged_configuration
 from diegod.v1.database_pb2 import DatabaseOperation
 
 if TYPE_CHECKING:
@@ -69,6 +70,8 @@ async def prepare_replacement(
         raise DeployError(Reason.RESOURCE_CONFLICT, str(NewerFields(7, "--replacement")))
     operation.is_replacement = True
     if wants_members(source.engine, source, 0, options.repository):
+        merged = merged_configuration(source.record, options.settings, ())
+        require_member_settings(source.engine, merged.settings)
         memory_mb = member_memory_mb(source.engine, options.memory_mb, source.record.memory_mb)
         try:
             cells = await require_machines(client, new_name, memory_mb, [])

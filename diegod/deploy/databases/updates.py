@@ -6,6 +6,7 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.databases.configuration import (
     check_settings,
     finish_configuration,
+    require_member_settings,
     valid_configuration,
 )
 from diegod.deploy.databases.creation import DatabaseOptions
@@ -49,6 +50,8 @@ async def update_database(
     database.require_lrp()
     configuration = valid_configuration(engine, record, options.settings, options.extensions)
     if has_members := wants_members(engine, database, options.replicas, options.repository):
+        new_settings = options.settings if database.has_members else configuration.settings
+        require_member_settings(engine, new_settings)
         memory_mb = member_memory_mb(engine, options.memory_mb, record.memory_mb)
         await _require_member_machines(client, database, memory_mb)
     else:

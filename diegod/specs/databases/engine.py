@@ -3,7 +3,7 @@
 Other modules read these fields, and never test an engine's name.
 """
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 
 from diegod.contracts.database import DatabaseEngine
@@ -24,6 +24,8 @@ class ManagedEngine(DatabaseEngine):
     #: It archives its writes in a repository, so it has `db restore` and trial restores.
     has_archive: bool = False
     member_packages: tuple[str, ...] = ()  # empty: it has no --replicas
+    #: Returns why three members cannot have a setting that `setting_objection` accepts, or "".
+    member_objection: Callable[[str, str], str] = lambda _name, _value: ""
 
     @property
     def url_key(self) -> str:

@@ -11,6 +11,8 @@ from diegod.database_tools.configuration_variables import (
     parse_settings,
     settings_text,
 )
+from diegod.deploy.databases.configuration import require_member_settings
+from diegod.deploy.errors import DeployError
 from diegod.engines.postgres import POSTGRES
 from diegod.engines.registry import engine_of
 from diegod.engines.valkey import VALKEY
@@ -95,3 +97,22 @@ def test_the_archive_interval_is_for_the_tools_and_not_for_the_server(value, sec
     settings = DatabaseConfigurationFlags(assignments).settings
     monkeypatch.setenv(SETTINGS_VARIABLE, settings_text(settings))
     assert (switch_interval_s(), listed_settings()) == (seconds or 30, {"work_mem": "1MB"})
+
+
+@pytest.mark.parametrize(
+    ("name", "accepted", "replaced"),
+    [
+        ("max_connections", "25", "24"),
+        ("MAX_CONNECTIONS", "100", "030"),
+        ("max_locks_per_transaction", "32", "31"),
+        ("max_worker_processes", "2", "1"),
+        ("track_commit_timestamp", "ON", "t"),
+    ],
+)
+def test_replicas_reject_a_value_that_patroni_would_replace(name, accepted, replaced):
+    assert not problems(POSTGRES, f"{name}={replaced}")
+    require_member_settings(POSTGRES, {name: accepted})
+    require_member_settings(POSTGRES, {name: ""})
+    with pytest.raises(DeployError) as raised:
+        require_member_settings(POSTGRES, {name: replaced})
+    assert name in raised.value.details[0]
