@@ -122,3 +122,13 @@ def test_workspaces_and_install_scripts_use_the_current_source(cluster: PushClus
         cluster.write("workspaces", {**files, "template.js": server % version})
         cluster.push("workspaces")
         cluster.await_text("workspaces", version)
+
+
+def test_the_lock_format_9_selects_yarn_4_14(cluster: PushCluster) -> None:
+    add_npm("@yarnpkg/cli-dist@4.14")
+    cluster.write("format", {"package.json": '{"dependencies": {"ms": "2"}}', "server.js": SERVER})
+    install = INSTALL["berry"].replace("cli-dist@4", "cli-dist@4.14")
+    directory = cluster.develop("format", "node:24", f"{install}; npm pkg delete packageManager")
+    assert "version: 9" in (directory / "yarn.lock").read_text()
+    cluster.push("format")
+    assert cluster.request("format").json["minute"] == 60_000

@@ -44,6 +44,7 @@ choose_manager() {
         '') version=1 ;;
         [1-6]) version=3 ;;
         [78]) version='~4.13' ;;
+        9) version='~4.14' ;;
         *) version=4 ;;
       esac ;;
     bun:) version=1 ;;
