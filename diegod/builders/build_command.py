@@ -9,10 +9,13 @@ from diegod.builders.java.java_version import java_version
 from diegod.builders.python.pyproject import Pyproject
 from diegod.builders.python.versions import python_version
 from diegod.builders.shell_scripts import read_script, shell_assignments
+from diegod.builders.version_ranges import LATEST
 from diegod.contracts.builder import BuildPlan, ToolImage
 
 #: The official images of these languages do not run in another image, so Debian's builds are used.
 _PACKAGES = {"ruby": ("ruby-bundler", "ruby-dev"), "php": ("php-cli", "composer")}
+#: The first patch release of each Python 3 version that has an image of Debian 12.
+_FIRST_ON_DEBIAN_12 = {7: 17, 8: 17, 9: 17, 10: 12, 11: 4, 12: 0, 13: 0, 14: 0, 15: 0}
 
 
 def with_command(source: AppSource, plan: BuildPlan, builder: str) -> BuildPlan:
@@ -50,10 +53,17 @@ def _tool_image(source: AppSource, language: str, notes: list[str]) -> ToolImage
             )
         case "python":
             version = python_version(source, Pyproject(source), notes).number
-            return ToolImage(name="python", version=version, paths=["usr/local"], variant="-slim")
+            variant = "-slim-bookworm" if _has_debian_12_image(version) else "-slim"
+            return ToolImage(name="python", version=version, paths=["usr/local"], variant=variant)
         case "rust":
             return ToolImage(name="rust", version="1", paths=["usr/local"], variant="-slim")
         case "java":
             version = f"3-eclipse-temurin-{java_version(source, '', notes)}"
             return ToolImage(name="maven", version=version, paths=["opt/java", "usr/share/maven"])
     return None
+
+
+def _has_debian_12_image(python: str) -> bool:
+    """Python needs the C library of its image or a later one, and node:24 has that of Debian 12."""
+    _, minor, patch = [*map(int, python.split(".")), LATEST][:3]
+    return minor in _FIRST_ON_DEBIAN_12 and patch >= _FIRST_ON_DEBIAN_12[minor]

@@ -194,6 +194,21 @@ _IMAGES = {
 }
 
 
+#: The Debian release of each tag, from the repository docker-library/official-images. A program
+#: that a build copies to another image may need the C library of its own release.
+DEBIAN_RELEASES = {
+    **dict.fromkeys(("python:3.10.4", "python:3.10.4-slim"), 11),
+    **dict.fromkeys(("node:22", "node:22-slim", "node:24", "node:24-slim", "ruby:3.1"), 12),
+    **dict.fromkeys(("python:3.12-slim-bookworm", "python:3.13-slim-bookworm"), 12),
+    **dict.fromkeys(("python:3.12", "python:3.12-slim", "python:3.13", "python:3.13-slim"), 13),
+    **dict.fromkeys(("debian:13-slim", "debian:stable-slim", "nginx:stable", "golang:1.26"), 13),
+    **dict.fromkeys(("php:8.2-apache", "php:8.4-apache", "php:8.6-apache", "ruby:3.4"), 13),
+    **dict.fromkeys(("node:26", "rust:1", "rust:1-slim"), 13),
+}
+#: Their images are based on Ubuntu or Alpine, or are not official.
+NOT_DEBIAN = ("composer", "eclipse-temurin", "gitea", "maven")
+
+
 def official(name: str) -> OfficialImage:
     """Return the configuration of an image such as `php:8.2-apache`."""
     return _IMAGES.get(name) or _IMAGES[name.partition(":")[0]]

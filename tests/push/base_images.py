@@ -8,7 +8,7 @@ import shutil
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.images.official import PATH, official
+from tests.images.official import DEBIAN_RELEASES, NOT_DEBIAN, PATH, official
 from tests.images.packing import flags, pack, run, write_file
 from tests.push.cache import CACHE, run_once
 from tests.push.database_packages import BASE_IMAGE, debian_13
@@ -29,7 +29,8 @@ _PIP_VARIABLES = [
 
 def image_source(name: str) -> str:
     """Build an image if the cache lacks it, and return its name for skopeo."""
-    name = name.removesuffix("-slim") if name.startswith("node:") else name
+    assert name in DEBIAN_RELEASES or name.startswith(NOT_DEBIAN), f"record the release of {name}"
+    name = name if name.startswith("debian:") else name.partition("-slim")[0]
     if name == BASE_IMAGE:
         debian_13()  # the engines can need more packages than when the image was built
     run_once(_build_image, name, "" if name.startswith("gitea:") else repr(official(name)))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.push import base_images, language_apps, workspaces
+from tests.push import language_apps, workspaces
 from tests.push.database import BIND
 from tests.push.image_parts import INDEX_URL
 from tests.push.packages import add_npm
@@ -116,8 +116,7 @@ def test_a_go_app_embeds_its_front_end_and_a_command_can_replace_the_compiler(cl
 
 def test_a_command_uses_the_toolchains_of_the_buildpacks(cluster):
     cluster.add_images("golang:1.26", "maven:3-eclipse-temurin-21")
-    for name, alias in (("python:3.13", "python:3.13-slim"), ("rust:1", "rust:1-slim")):
-        cluster.mirror.push(base_images.image_source(name), f"library/{alias}")
+    cluster.add_images("python:3.13-slim-bookworm", "rust:1-slim")
     versions = "go version; python3 -m pip --version; cargo --version; mvn --version"
     build = {"command": f"mkdir public; ({versions}) >public/index.html"}
     buildpacks = ["go", "python", "rust", "java", "staticfile"]
@@ -129,6 +128,14 @@ def test_a_command_uses_the_toolchains_of_the_buildpacks(cluster):
     page = cluster.request("tools").body.decode()
     assert all(each in page for each in ("go1.26", "python 3.13", "cargo 1.", "Java version: 21"))
     assert inside(cluster, "tools", "command -v go python3 cargo mvn || :") == ""
+
+
+def test_the_build_of_a_node_app_runs_python(cluster):
+    cluster.add_images("python:3.13-slim-bookworm")
+    keys = {"buildpacks": ["python", "nodejs"], "build": {"command": "python3 -c 'print(6 * 7)'"}}
+    files = {"package.json": "{}", "server.js": "", "manifest.yml": manifest("both", **keys)}
+    cluster.write("both", files)
+    assert "\n42\n" in cluster.push("both", "-n", "0")
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,14 @@ run_build_command() (
             PATH=$tool/usr/local/go/bin:$PATH
             export GOMODCACHE="$DIEGOD_CACHE/go/modules" GOCACHE="$DIEGOD_CACHE/go/build"
             ;;
-        python) cp -a --remove-destination "$tool/usr/local/bin" "$tool/usr/local/lib" /usr/local/ ;;
+        python)
+            cp -a --remove-destination "$tool/usr/local/bin" "$tool/usr/local/lib" /usr/local/
+            /usr/local/bin/python3 -ISc '' || {
+                echo "error: Python does not run on this image. Select a later version of the app's" \
+                    "language, or set base-image.python to an image of the same Debian release"
+                exit 1
+            }
+            ;;
         rust)
             PATH=$tool/usr/local/cargo/bin:$PATH
             export RUSTUP_HOME="$tool/usr/local/rustup" CARGO_HOME="$DIEGOD_CACHE/cargo"

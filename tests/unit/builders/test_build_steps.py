@@ -6,6 +6,7 @@ import subprocess
 import pytest
 
 from diegod.builders.app_source import AppSource
+from diegod.builders.base_images import plan_images, tool_images
 from diegod.builders.build_command import with_command
 from diegod.builders.selection import choose_builder
 from diegod.builders.shell_scripts import read_script
@@ -15,6 +16,7 @@ from diegod.models.databases.names import binding_secret
 from diegod.specs.apps.bindings import with_databases
 from diegod.testing.memory_source import MemorySource
 from diegod.v1.app_pb2 import AppConfig, BuildSteps
+from tests.images.official import DEBIAN_RELEASES
 from tests.unit.builders.plans import notes_of, package_json, plan_build
 
 GO = {"go.mod": "module shop", "main.go": "package main\nfunc main() {}"}
@@ -191,3 +193,20 @@ def test_a_failure_of_apt_names_its_cause(tmp_path, release, expired, expected):
         ["sh", "-c", script], env=environ, capture_output=True, text=True, check=False
     )
     assert (done.returncode, expected in done.stdout) == (1, True), done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("version", ["3.13", "3.12", "3.10.4"])
+@pytest.mark.parametrize(
+    ("buildpack", "files"),
+    [
+        ("node", {**package_json(), "server.js": ""}),
+        ("node", {**package_json(), "server.js": "", ".nvmrc": "26"}),
+        ("ruby", {"app.rb": "", ".ruby-version": "3.1"}),
+        ("go", GO),
+    ],
+)
+def test_a_command_gets_a_python_that_runs_on_the_build_image(version, buildpack, files):
+    found = plan({**files, ".python-version": version}, ["python", buildpack], command="make")
+    images = (tool_images(found, {})["python"], plan_images(found, {})[0])
+    python, build = (DEBIAN_RELEASES[each.removeprefix("docker://")] for each in images)
+    assert python <= build
