@@ -37,8 +37,9 @@ def omitted_steps(source: AppSource, builder: str) -> Iterator[str]:
         for directory in () if "postinstall" in package.scripts else found[:_LISTED_MAX]:
             manager, install = _manager(DirectorySource(source, f"{directory}/"))
             yield (
-                f"{directory}/package.json is not built. To build it, set `build.command: cd "
-                f"{directory} && {manager} {install} && {manager} run build` in manifest.yml."
+                f"{directory}/package.json is not built. If the app needs it, set "
+                f"`build.command: cd {directory} && {manager} {install} && {manager} run build` "
+                "in manifest.yml."
             )
 
 

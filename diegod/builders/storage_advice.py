@@ -7,9 +7,12 @@ from collections.abc import Iterator
 from pathlib import PurePosixPath
 
 from diegod.builders.app_source import AppSource
+from diegod.builders.guesses import guess
 
 #: Notes show this if a Dockerfile does not specify where the app is.
 UNKNOWN_DIRECTORY = "/PATH/TO/APP"
+LOSS = "in the container, so the data is lost when an instance is replaced."
+FIX = "To store it in a volume, push with:"
 BIND_ADVICE = (
     "For PostgreSQL, run `diegod db create NAME`, and push with --db NAME. For MariaDB, create it "
     "with --engine mariadb."
@@ -31,16 +34,18 @@ def is_in_volume(app: AppSource, path: str) -> bool:
 def storage_note(app: AppSource, what: str, directory: str, *variables: str) -> str:
     """Suggest a volume at `directory`, which must contain no code.
 
-    `variables`, as NAME=VALUE, move the data into it.
+    `variables`, as NAME=VALUE, move the data into it. The app's settings may select another path.
     """
+    flags = volume_flags(app, directory, *variables)
+    return guess(f"{what} {LOSS} Check the path in the app's settings. {FIX} {flags}")
+
+
+def volume_flags(app: AppSource, directory: str, *variables: str) -> str:
     flags = [word for each in variables for word in ("-e", each)]
     if not (variables and is_in_volume(app, directory)):
         suffix = "-".join(re.findall("[a-z0-9]+", directory.lower())[-2:]) or "data"
         flags[:0] = ("-v", f"{app.name}-{suffix}:{container_path(app, directory)}")
-    return (
-        f"{what} in the container, so the data is lost when an instance is replaced. "
-        f"To store it in a volume, push with: {shlex.join(flags)}"
-    )
+    return shlex.join(flags)
 
 
 def directory_advice(app: AppSource, what: str, directory: str) -> Iterator[str]:

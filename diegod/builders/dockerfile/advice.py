@@ -10,12 +10,20 @@ from diegod.builders.app_source import AppSource
 from diegod.builders.dockerfile.instructions import Instruction, expand
 from diegod.builders.dockerfile.recipe import Recipe
 from diegod.builders.dockerfile.stages import Stage, image_stages, needed_stages, parse_stages
+from diegod.builders.guesses import guess
 from diegod.builders.node.sqlite import sqlite_advice
 from diegod.builders.php.laravel import laravel_advice
 from diegod.builders.php.symfony import symfony_advice
 from diegod.builders.python.django_settings import django_storage_advice
 from diegod.builders.ruby.rails import rails_advice
-from diegod.builders.storage_advice import UNKNOWN_DIRECTORY, container_path, directory_advice
+from diegod.builders.storage_advice import (
+    FIX,
+    LOSS,
+    UNKNOWN_DIRECTORY,
+    container_path,
+    is_in_volume,
+    volume_flags,
+)
 from diegod.contracts.builder import BuildError
 
 _FRAMEWORKS = (rails_advice, laravel_advice, symfony_advice, django_storage_advice)
@@ -55,8 +63,8 @@ def dockerfile_advice(
     for advise in _FRAMEWORKS:
         yield from advise(app)
     for path in dict.fromkeys(image.volumes):
-        if _is_data_directory(app, path):
-            yield from directory_advice(app, f"The Dockerfile's VOLUME {path} is", path)
+        if _is_data_directory(app, path) and path.isprintable() and not is_in_volume(app, path):
+            yield f"The Dockerfile's VOLUME {path} is {LOSS} {FIX} {volume_flags(app, path)}"
     if not image.volumes:
         yield from sqlite_advice(app)
 
@@ -116,7 +124,7 @@ def _entrypoint_advice(app: AppSource, entrypoint: Instruction) -> Iterator[str]
     program = re.compile(rf"(?<![\w.-]){re.escape(posixpath.basename(words[0]))}(?![\w.-])")
     if names := [name for name, command in app.commands.items() if not program.search(command)]:
         prefix = shlex.join(words) if entrypoint.words[0].startswith("[") else " ".join(words)
-        yield (
+        yield guess(
             f"Dockerfile:{entrypoint.line}: ENTRYPOINT does not run for {', '.join(names)}, "
             "because a command in the Procfile or the manifest replaces it. To run it, put it "
             f"before the command: `{names[0]}: {prefix} {app.commands[names[0]]}`"

@@ -6,6 +6,7 @@ from typing import ClassVar
 from diegod.builders import priorities
 from diegod.builders.app_source import app_source, has_processes
 from diegod.builders.commands import command_languages
+from diegod.builders.guesses import guess
 from diegod.builders.node.frameworks import needed_adapter
 from diegod.builders.node.package_json import Package, read_package
 from diegod.builders.node.project import TOOLS, bin_directories, read_project
@@ -20,6 +21,13 @@ from diegod.builders.node.start_command import (
     starts_development_server,
 )
 from diegod.contracts.builder import BuildError, BuildPlan, Detection, Source
+
+_DEVELOPMENT_SERVER = (
+    "The web process runs a development server, which compiles at each start and may not listen "
+    'on $PORT. Build the app in the "build" script, and start its output in a Procfile, as in '
+    "`web: node dist/apps/NAME/main.js`. For a static site, add a Staticfile with "
+    "`root: DIRECTORY`."
+)
 
 
 class NodeBuilder:
@@ -47,12 +55,7 @@ class NodeBuilder:
         if not has_processes(source) and (problem := start_problem(source, project.package)):
             raise BuildError(problem)
         if starts_development_server(source, project.package):
-            notes.append(
-                "The web process runs a development server, which compiles at each start and may "
-                'not listen on $PORT. Build the app in the "build" script, and start its output in '
-                "a Procfile, as in `web: node dist/apps/NAME/main.js`. For a static site, add a "
-                "Staticfile with `root: DIRECTORY`."
-            )
+            notes.append(guess(_DEVELOPMENT_SERVER))
         if dev_tool := dev_tool_at_run_time(source, project.package):
             notes.append(
                 f"Dev dependencies remain in the image, because a process runs {dev_tool}. "

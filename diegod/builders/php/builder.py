@@ -16,6 +16,7 @@ from diegod.builders.app_source import (
     text_at,
 )
 from diegod.builders.commands import program_name, simple_commands
+from diegod.builders.guesses import guess
 from diegod.builders.node.assets import with_assets
 from diegod.builders.php.laravel import LARAVEL, laravel_advice
 from diegod.builders.php.project import (
@@ -170,7 +171,7 @@ def _framework_advice(source: Source, project: PhpProject) -> Iterator[str]:
     commands, files = procfile_commands(source), list(_php_files(source))
     if "release" not in commands and any("migrations/" in path for path in files):
         for package in filter(project.requires, _MIGRATION_COMMANDS):
-            yield (
+            yield guess(
                 "Migrations do not run automatically. To run them before each rollout, add this "
                 f"line to Procfile: release: {_MIGRATION_COMMANDS[package]}"
             )

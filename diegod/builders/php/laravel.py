@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 
 from diegod.builders.app_source import AppSource, readable_text
+from diegod.builders.guesses import guess
 from diegod.builders.php.project import requires_package
 from diegod.builders.storage_advice import (
     BIND_ADVICE,
@@ -24,7 +25,7 @@ def laravel_advice(app: AppSource) -> Iterator[str]:
     if not requires_package(app, LARAVEL):
         return
     if "APP_KEY" not in app.variables:
-        yield (
+        yield guess(
             "Laravel needs APP_KEY. Store the output of `php artisan key:generate --show` with "
             "`diegod secret set`, and pass it with --secret NAME/KEY=APP_KEY."
         )
@@ -39,7 +40,7 @@ def laravel_advice(app: AppSource) -> Iterator[str]:
     elif _selected(app, "filesystems", "FILESYSTEM_DISK", "local") in ("local", "public"):
         yield from directory_advice(app, "Laravel stores uploads", _STORAGE)
     if loses_database or not (is_sqlite or {url, "DB_HOST"} & {*app.variables}):
-        yield (
+        yield guess(
             f"{BIND_ADVICE} For another server, set DB_CONNECTION to pgsql or mysql, and pass its "
             f"URL with --secret NAME/KEY={url}."
             + ("" if reads_old_name else " Laravel does not read DATABASE_URL.")

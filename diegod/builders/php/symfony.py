@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 
 from diegod.builders.app_source import AppSource, readable_text
+from diegod.builders.guesses import guess
 from diegod.builders.php.project import requires_package
 from diegod.builders.storage_advice import BIND_ADVICE, container_path, is_in_volume, storage_note
 from diegod.contracts.builder import Source
@@ -28,12 +29,12 @@ def symfony_advice(app: AppSource) -> Iterator[str]:
     vault = (path for path in app.paths() if path.startswith("config/secrets/prod/prod."))
     given = {*app.variables, *(path.split(".")[1] for path in vault)}
     if ".env" not in app.paths() and (missing := sorted(_required_variables(app) - given)):
-        yield (
+        yield guess(
             f"Symfony needs these variables: {', '.join(missing)}. Set them, or run `git add .env` "
             "to upload their defaults."
         )
     if "APP_SECRET" in defaults.keys() - given:
-        yield (
+        yield guess(
             "Symfony needs an APP_SECRET that is not in the source. Store a random value with "
             "`diegod secret set`, and pass it with --secret NAME/KEY=APP_SECRET."
         )
@@ -44,7 +45,7 @@ def symfony_advice(app: AppSource) -> Iterator[str]:
             move = f"DATABASE_URL=sqlite:///{container_path(app, _STORAGE)}/data.db"
             yield storage_note(app, "Symfony stores its SQLite database", _STORAGE, move)
     elif "DATABASE_URL" not in given and re.search(r"[@/](127\.0\.0\.1|localhost)[:/]", url):
-        yield (
+        yield guess(
             f"DATABASE_URL in .env is for local development. {BIND_ADVICE} For another server, "
             "pass its URL with --secret NAME/KEY=DATABASE_URL."
         )

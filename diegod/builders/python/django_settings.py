@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator
 
 from diegod.builders.app_source import AppSource, readable_text
+from diegod.builders.guesses import guess
 from diegod.builders.python.django_uploads import upload_advice
 from diegod.builders.python.start_command import manage_file
 from diegod.builders.storage_advice import storage_note
@@ -38,20 +39,24 @@ def compresses_offline(settings: str) -> bool:
 
 def django_advice(settings: str, manage: str, has_release_command: bool) -> Iterator[str]:
     if re.findall(r"ALLOWED_HOSTS\s*\+?=\s*(\[\]|.)", settings) == ["[]"]:
-        yield (
+        yield guess(
             "ALLOWED_HOSTS is empty, so Django rejects requests for the app's host name, except "
             "*.localhost with DEBUG. Add the host name to ALLOWED_HOSTS."
         )
     if set(re.findall(r"(?m)^DEBUG = (\S+)", settings)) == {"True"}:
-        yield "DEBUG is True, so error pages show code and settings. Disable it in production."
+        yield guess(
+            "DEBUG is True, so error pages show code and settings. Disable it in production."
+        )
     if not has_release_command:
-        yield (
+        yield guess(
             "Migrations do not run automatically. To run them before each rollout, add this line "
             f"to Procfile: release: python {manage} migrate"
         )
     if "staticfiles" in settings and not re.search("(?i)whitenoise|storages", settings):
         fix = "Add" if collects_static_files(settings) else "Set STATIC_ROOT and add"
-        yield f"gunicorn does not serve static files, such as the admin's styles. {fix} WhiteNoise."
+        yield guess(
+            f"gunicorn does not serve static files, such as the admin's styles. {fix} WhiteNoise."
+        )
 
 
 def django_storage_advice(app: AppSource) -> Iterator[str]:
@@ -61,7 +66,7 @@ def django_storage_advice(app: AppSource) -> Iterator[str]:
     may_use_volume = app.volume_paths and not _GENERATED_DATABASE.search(settings)
     uses_sqlite = "backends.sqlite3" in settings and not has_server
     if uses_sqlite and "DATABASE_URL" in app.variables and "env.db" not in settings:
-        yield (
+        yield guess(
             "Django's settings use SQLite, and do not read DATABASE_URL. Add dj-database-url and "
             'psycopg[binary], and set DATABASES = {"default": dj_database_url.config()}.'
         )

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Sequence
 
+from diegod.builders.guesses import guess
 from diegod.builders.python.dependencies import Dependencies
 from diegod.builders.python.pyproject import Pyproject, package_name
 from diegod.contracts.builder import BuildError
@@ -51,7 +52,7 @@ def omitted_extras(project: Pyproject, found: Dependencies) -> Iterator[str]:
         likely = sorted(filter(_FOR_PRODUCTION.fullmatch, packages))
         if likely and not re.match("dev|test|lint|doc|all", name):
             fix = f"set `build.extras: [{name}]` in manifest.yml"
-            yield f"{likely[0]} is not installed. If the app needs it, {fix}."
+            yield guess(f"{likely[0]} is not installed. If the app needs it, {fix}.")
 
 
 def _extras(project: Pyproject) -> dict[str, list[object]]:

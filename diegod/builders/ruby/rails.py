@@ -13,6 +13,7 @@ from diegod.builders.app_source import (
     readable_text,
     text_at,
 )
+from diegod.builders.guesses import guess
 from diegod.builders.ruby.database_config import DATABASE_CONFIG, production_databases, url_variable
 from diegod.builders.ruby.gemfile import Gemfile, read_gemfile
 from diegod.builders.storage_advice import (
@@ -55,7 +56,7 @@ def rails_advice(app: AppSource) -> Iterator[str]:
         return
     has_key = first_path(app, "config/master.key", "config/credentials/production.key")
     if not has_key and not {"SECRET_KEY_BASE", "RAILS_MASTER_KEY"} & {*app.variables}:
-        yield (
+        yield guess(
             "Rails needs RAILS_MASTER_KEY (the content of config/master.key) or SECRET_KEY_BASE. "
             "Store it with `diegod secret set`, and pass it with "
             "--secret NAME/KEY=RAILS_MASTER_KEY."
@@ -155,7 +156,7 @@ def _missing_config_advice(app: AppSource, gemfile: Gemfile) -> Iterator[str]:
     cause = f"{DATABASE_CONFIG} is missing or ignored"
     upload = f"create the file without passwords, and add !{DATABASE_CONFIG} to .cfignore."
     if "database.yml" in gemfile.text:
-        yield f"{cause}, but the Gemfile reads it. To upload it, {upload}"
+        yield guess(f"{cause}, but the Gemfile reads it. To upload it, {upload}")
     elif gemfile.has("sqlite3", *_SCHEMES) and "DATABASE_URL" not in app.variables:
         yield (
             f"{cause}, so Rails needs DATABASE_URL. Set that variable, or {upload}"
@@ -170,7 +171,7 @@ def _address_advice(app: AppSource, files: dict[str, str]) -> Iterator[str]:
         if name not in files and _url(app, name) is None and not _has_address(app, settings)
     ]
     if missing:
-        yield (
+        yield guess(
             f"Rails needs a URL for each production database in {DATABASE_CONFIG}, and each must "
             f"name a different database. Set {', '.join(missing)}, as in "
             f"--secret NAME/KEY={missing[0]}.{_bind_advice(app)}"
@@ -189,13 +190,13 @@ def _process_advice(app: AppSource) -> Iterator[str]:
     text = "\n".join(commands.values())
     has_migration = "release" in commands or "db:" in text or "docker-entrypoint" in text
     if task and has_processes(app) and not has_migration:
-        yield (
+        yield guess(
             "Migrations do not run automatically. To run them before each rollout, add this line "
             f"to Procfile: release: bundle exec rails {task}"
         )
     has_worker = "SOLID_QUEUE_IN_PUMA" in app.variables or re.search("jobs|solid_queue", text)
     if _has_setting(app, "active_job.queue_adapter", "solid_queue") and not has_worker:
-        yield (
+        yield guess(
             "No process runs the jobs of Solid Queue. To run them in the web process, push with: "
             "-e SOLID_QUEUE_IN_PUMA=1"
         )

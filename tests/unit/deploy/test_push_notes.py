@@ -340,3 +340,24 @@ def test_cron_entries_become_commands(app):
 )
 def test_other_contents_of_app_json_do_not_stop_a_push(text, note):
     assert re.search(note, notes({"index.html": "", "app.json": text}))
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        RAILS,
+        LARAVEL,
+        {**SYMFONY, "migrations/a.php": ""},
+        {**DJANGO, "a/settings.py": "DEBUG = True\nMEDIA_ROOT = 'media'\nA = 'backends.sqlite3'"},
+        {**package_json(dependencies={"sqlite3": "5"}), "server.js": ""},
+    ],
+)
+def test_advice_from_the_settings_of_a_framework_is_called_a_guess(files):
+    facts = ("There is no ", "Not uploaded", "The start command needs")
+    advice = [each for each in prepare(files).notes if not each.startswith(facts)]
+    assert advice
+    assert all(each.startswith("Guess: ") for each in advice)
+
+
+def test_a_declared_volume_is_no_guess():
+    assert notes({"Dockerfile": "FROM a\nVOLUME /db"}).startswith("The Dockerfile's VOLUME /db")
