@@ -68,20 +68,28 @@ def _after(prefix: list[int]) -> Version:
     return _padded([*prefix[:-1], prefix[-1] + 1]) if prefix else _ALL[1]
 
 
-def first_allowed(candidates: Sequence[str], ranges: Sequence[str]) -> str:
-    """Return the first candidate that all ranges allow, or a version that they name, or "".
+def allowed_intervals(ranges: Sequence[str]) -> list[Interval]:
+    """Return the intervals that all ranges allow.
 
     The ranges have the syntax of Composer or Bundler. Those that cannot be parsed are skipped.
     """
-    allowed = []
+    allowed = {_ALL}
     for text in ranges:
         # Unlike in npm, ~1.2 allows 1.3.
         in_npm_syntax = re.sub(r"~>? ?(?=\d+\.\d+(?![.\d]))", "^", text.replace(",", " "))
         with suppress(ValueError):
-            allowed.append(parse_range(re.sub(r"\|\|?", "||", in_npm_syntax)))
+            own = parse_range(re.sub(r"\|\|?", "||", in_npm_syntax))
+            both = ((max(x[0], y[0]), min(x[1], y[1])) for x in allowed for y in own)
+            allowed = {(low, high) for low, high in both if low < high}
+    return sorted(allowed)
+
+
+def first_allowed(candidates: Sequence[str], ranges: Sequence[str]) -> str:
+    """Return the first candidate that all ranges allow, or a version that they name, or ""."""
+    allowed = allowed_intervals(ranges)
     named = re.findall(r"(?<![\d.])\d{1,2}\.\d{1,2}(?:\.\d{1,3})?", " ".join(ranges), re.ASCII)
     for number in dict.fromkeys([*candidates, *map(str, named)]):
         major, minor, patch = [*map(int, number.split(".")), LATEST][:3]
-        if all(matches(each, (major, minor, patch)) for each in allowed):
+        if matches(allowed, (major, minor, patch)):
             return number
     return ""

@@ -136,6 +136,16 @@ def _php(root: Path) -> Image:
     return system, ["PHP_INI_SCAN_DIR=/usr/local/etc/php/conf.d"]
 
 
+def _php_8_6(root: Path) -> Image:
+    """It has neither pecl nor mbstring. Its installer also accepts a directory with a module."""
+    system, variables = _php(root)
+    (root / "usr/local/etc/php/conf.d/20-mbstring.ini").unlink()
+    copying = "case $name in /*) cp $name/*.so /usr/src/php-extensions; name=${name##*/} ;; esac\n"
+    script = _INSTALL_EXTENSIONS.replace("    cp ", f"    {copying}    name=${{name%-*}}\n    cp ")
+    write_file(root, "/usr/local/bin/docker-php-ext-install", script)
+    return system, [*variables, f"PECL_URL={INDEX_URL}/pecl"]
+
+
 def _composer(root: Path) -> Image:
     libraries = debian_libraries()
     shutil.copy(Path(__file__).with_name("pack_composer.php"), libraries)
@@ -163,5 +173,6 @@ IMAGES: dict[str, Callable[[Path], Image]] = {
     "eclipse-temurin:21-jre": _java_runtime,
     "ruby:3.1": _ruby,
     "php:8.2-apache": _php,
+    "php:8.6-apache": _php_8_6,
     "composer:2": _composer,
 }

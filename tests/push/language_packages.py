@@ -5,6 +5,7 @@ RubyGems and Packagist are not used: the libraries of Ruby and PHP come from Deb
 
 import hashlib
 import json
+import re
 import shutil
 import subprocess
 from collections.abc import Callable
@@ -21,7 +22,7 @@ from tests.push.language_images import (
     maven_home,
     rust_prefix,
 )
-from tests.push.packages import PACKAGES
+from tests.push.packages import PACKAGES, add_debs
 
 _SOURCES = Path(__file__).with_name("sources")
 _MAVEN_VERSION = "3.9.16"
@@ -39,6 +40,29 @@ def locked_source(name: str) -> Path:
 
 def add_gems() -> None:
     run_once(_pack_gems)
+
+
+def add_pecl_extensions() -> None:
+    add_debs("libonig-dev", "php8.2-igbinary", "php8.2-redis", "liblzf1")
+    run_once(_publish_extensions, "igbinary", "redis")
+
+
+def _publish_extensions(*names: str) -> None:
+    """Publish Debian's build of each extension, and list later releases that have no archive."""
+    for name in names:
+        (package,) = (PACKAGES / "apt").glob(f"php8.2-{name}_*.deb")
+        version = re.findall(r"_([\d.]+)", package.name)[0]
+        with TemporaryDirectory(dir=CACHE) as scratch:
+            run("dpkg-deb", "--extract", str(package), scratch)
+            (modules,) = Path(scratch).glob("usr/lib/php/2*")
+            modules.rename(f"{scratch}/{name}-{version}")
+            (PACKAGES / "pecl/get").mkdir(parents=True, exist_ok=True)
+            file = str(PACKAGES / f"pecl/get/{name}-{version}.tgz")
+            run("tar", "-C", scratch, "-czf", file, f"{name}-{version}")
+        releases = {"90.0.0": "stable", f"{version}0": "beta", version: "stable", "1.0": "stable"}
+        listing = PACKAGES / f"pecl/rest/r/{name}/allreleases.xml"
+        listing.parent.mkdir(parents=True, exist_ok=True)
+        listing.write_text("\n".join(f"<r><v>{k}</v><s>{v}</s></r>" for k, v in releases.items()))
 
 
 def _lock(name: str, digest: str) -> None:

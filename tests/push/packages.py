@@ -32,8 +32,8 @@ def fill_index() -> None:
     add_npm("@yarnpkg/cli-dist@4")
 
 
-def add_debs() -> None:
-    run_once(_download_debs, "jq", "libjq1", "libonig5", "unzip")
+def add_debs(*names: str) -> None:
+    run_once(_download_debs, *(names or ("jq", "libjq1", "libonig5", "unzip")))
 
 
 def add_pypi(*requirements: str, python: str = "3.13") -> None:

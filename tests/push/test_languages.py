@@ -1,5 +1,6 @@
 """Go, Java, Ruby, PHP and Rust apps are changed and rolled back without a failed request."""
 
+import json
 import re
 import shutil
 
@@ -12,7 +13,7 @@ from tests.push.cluster import PushCluster
 from tests.push.database import BIND
 from tests.push.generated_apps import GeneratedApp, replace_text
 from tests.push.image_parts import INDEX_URL
-from tests.push.language_packages import locked_source
+from tests.push.language_packages import add_pecl_extensions, locked_source
 from tests.push.request_loop import no_failed_request
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.timeout(1200)]
@@ -211,3 +212,19 @@ def test_plain_php_runs_and_never_sends_its_source(cluster):
     assert cluster.request("php", "/send.php").status == 404
     until("Apache stops gracefully", lambda: "caught SIGWINCH" in logs_of(cluster, "php"))
     until("the worker handles TERM", lambda: "finished the job" in logs_of(cluster, "php"))
+
+
+def test_php_8_6_gets_mbstring_and_the_redis_version_that_composer_allows(cluster):
+    def push(versions):
+        required = {"ext-redis": versions, "ext-igbinary": "^3", "ext-mbstring": "*"}
+        cluster.write("pecl", {"composer.json": json.dumps({"require": required})})
+        return cluster.try_push("pecl")
+
+    cluster.add_images("php:8.6-apache", "composer:2")
+    add_pecl_extensions()
+    page = "<?php echo mb_strtoupper('ü'), phpversion('redis')[0];"
+    cluster.write("pecl", {"index.php": page, ".php-version": "8.6", "Aptfile": "liblzf1"})
+    push("^4.0 || ^5.3").succeeded()
+    assert cluster.request("pecl").body.decode() == "Ü5"
+    failed = push("^4.0")
+    assert (failed.status, "No stable release of redis" in failed.err) == (1, True)

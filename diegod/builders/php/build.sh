@@ -4,15 +4,20 @@ settings=${PHP_INI_DIR:-/usr/local/etc/php}
 
 # shellcheck disable=SC2086  # one argument for each extension
 compile_extensions() {
-    step "Compiling the PHP extensions: $bundled $pecl"
+    step "Compiling the PHP extensions: $bundled"
     missing=''
     for name in $bundled; do php -m | grep -qix "$name" || missing="$missing $name"; done
     case "$missing " in *' gd '*) docker-php-ext-configure gd --with-freetype --with-jpeg --with-webp >"$log" 2>&1 || return ;; esac
     [ -z "$missing" ] || docker-php-ext-install "-j$DIEGOD_JOBS" $missing >"$log" 2>&1 || return
-    for name in $pecl; do
-        ! php -m | grep -qix "$name" || continue
-        { yes '' | MAKEFLAGS=-j$DIEGOD_JOBS pecl install "$name" && docker-php-ext-enable "$name"; } >"$log" 2>&1 || return
-    done
+    while read -r name intervals; do
+        if [ -z "$name" ] || php -m | grep -qix "$name"; then continue; fi
+        # From PHP 8.6 on, the official image has no pecl command.
+        release=$(php -r "$pecl_php" "$name" /tmp/pecl.tgz $intervals 2>"$log") || return
+        step "Compiling $name $release"
+        { tar -C /tmp -xzf /tmp/pecl.tgz && docker-php-ext-install "-j$DIEGOD_JOBS" "/tmp/$name-$release"; } </dev/null >"$log" 2>&1 || return
+    done <<END
+$pecl
+END
     # Older images do not enable it.
     php -m | grep -q OPcache || docker-php-ext-enable opcache >"$log" 2>&1
 }
@@ -27,7 +32,8 @@ install_extensions() {
         compile_extensions || {
             status=$?
             tail -n 30 "$log"
-            fail "$status" "cannot compile the extensions. The base image must be based on the official php image"
+            fail "$status" "cannot install the extensions. They must support this version of PHP," \
+                "and the base image must be based on the official php image"
         }
         directory=$(php -r 'echo ini_get("extension_dir");')
         save_archive "$archive" -C / "${directory#/}" "${settings#/}/conf.d"

@@ -73,7 +73,8 @@ class PhpBuilder:
 
     def plan(self, source: Source) -> BuildPlan:
         project, notes = read_php_project(source), list[str]()
-        version, extensions = php_version(source, project, notes), php_extensions(project, notes)
+        version = php_version(source, project, notes)
+        extensions = php_extensions(project, version, notes)
         advice = "Apache serves the app: put its rules into .htaccess"
         notes += foreign_config_notes(source, OTHER_SERVERS, advice)
         notes += (*_advice(source, project), *_framework_advice(source, project))
@@ -93,7 +94,8 @@ class PhpBuilder:
                 "php/build.sh",
                 server=_SERVER,
                 bundled=" ".join(extensions.bundled),
-                pecl=" ".join(extensions.pecl),
+                pecl="\n".join(extensions.pecl),
+                pecl_php=read_script("php/pecl.php"),
                 app_env=environment.get("APP_ENV", ""),
                 maps_assets="yes" if project.requires("symfony/asset-mapper") else "",
                 public=_public_directory(source) or ".",

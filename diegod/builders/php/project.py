@@ -6,13 +6,13 @@ from typing import Any
 
 from diegod.builders.app_source import list_at, read_json, table_at, text_at
 from diegod.builders.version_files import VersionPin, first_pin, version_pins
-from diegod.builders.version_ranges import first_allowed
+from diegod.builders.version_ranges import allowed_intervals, first_allowed
 from diegod.contracts.builder import BuildError, Source
 from diegod.models.hints.invisible_characters import in_one_line
 
 OPTIONS = ".bp-config/options.json"
 #: The versions that a range can select, in order of preference. The first is the default.
-_PREFERRED = ("8.4", "8.5", "8.3", "8.2", "8.1", "8.0", "7.4")
+_PREFERRED = ("8.4", "8.5", "8.3", "8.2", "8.1", "8.0", "7.4", "8.6")
 #: The official image has these extensions.
 _INCLUDED = (
     *("core", "ctype", "curl", "date", "dom", "fileinfo", "filter", "hash", "iconv", "json", "spl"),
@@ -38,6 +38,8 @@ _BUNDLED = {
     "xsl": "libxslt1-dev",
     "zip": "libzip-dev",
 }
+#: From PHP 8.6 on, the official image lacks these, which most apps use.
+_OMITTED = {"mbstring": "libonig-dev"}
 #: These are downloaded from PECL.
 _PECL = {
     **dict.fromkeys(("apcu", "igbinary", "msgpack", "redis"), ""),
@@ -68,7 +70,7 @@ class PhpProject:
 @dataclass(frozen=True)
 class Extensions:
     bundled: list[str]
-    pecl: list[str]
+    pecl: list[str]  # the name, and each interval of allowed versions as FIRST:END
     system_packages: list[str]
 
 
@@ -108,7 +110,7 @@ def php_version(source: Source, project: PhpProject, notes: list[str]) -> str:
     )
 
 
-def php_extensions(project: PhpProject, notes: list[str]) -> Extensions:
+def php_extensions(project: PhpProject, version: str, notes: list[str]) -> Extensions:
     """Return the extensions. Raise BuildError if Composer requires an unsupported one."""
     required = {name[4:] for name, _ in project.requirements() if name.startswith("ext-")}
     packages = (project.composer, *list_at(project.lock, "packages"))
@@ -124,7 +126,15 @@ def php_extensions(project: PhpProject, notes: list[str]) -> Extensions:
     if unknown := sorted(listed - known):
         names = in_one_line(", ".join(unknown), 300)
         notes.append(f"Not applied: the extensions {names} in {OPTIONS}. They need a Dockerfile.")
-    wanted = sorted({*required, *listed, *_ALWAYS})
-    libraries = {each for name in wanted for each in (_BUNDLED | _PECL).get(name, "").split()}
-    bundled, pecl = ([name for name in wanted if name in table] for table in (_BUNDLED, _PECL))
-    return Extensions(bundled, pecl, sorted(libraries))
+    omitted = _OMITTED if [*map(int, version.split("."))] >= [8, 6] else {}
+    wanted, in_source = sorted({*required, *listed, *_ALWAYS, *omitted}), _BUNDLED | omitted
+    libraries = {each for name in wanted for each in (in_source | _PECL).get(name, "").split()}
+    pecl = [_with_versions(project, name) for name in wanted if name in _PECL]
+    return Extensions([name for name in wanted if name in in_source], pecl, sorted(libraries))
+
+
+def _with_versions(project: PhpProject, extension: str) -> str:
+    ranges = [text for name, text in project.requirements() if name == f"ext-{extension}"]
+    intervals = allowed_intervals([re.sub(r"@\w+", "", text) for text in ranges])
+    words = (":".join(".".join(map(str, end)) for end in interval) for interval in intervals)
+    return " ".join([extension, *words])

@@ -185,7 +185,7 @@ def test_go_scripts_are_compiled_only_if_a_command_runs_them():
 def test_php_extensions_are_installed_with_their_libraries():
     plan = plan_build(composer(require={"ext-intl": "*", "ext-redis": "*", "ext-json": "*"}))
     assert plan.system_packages == ["libicu-dev", "libpq-dev", "unzip"]
-    assert "\npecl=redis\n" in plan.script
+    assert "\npecl='redis 0.0.0:" in plan.script
     assert "\nbundled='intl mysqli pcntl " in plan.script
 
 
@@ -206,3 +206,13 @@ def test_every_language_can_have_a_node_step(files):
         "/runtime/"
         in plan_build({**files, "Procfile": "web: /x\nw: node w.js"}).environment["PATH"]
     )
+
+
+def test_a_php_extension_gets_the_versions_that_all_packages_allow() -> None:
+    files = {
+        "composer.json": '{"require": {"php": "^8.6", "ext-redis": "^5.3 | ~6.0"}}',
+        "composer.lock": '{"packages": [{"require": {"ext-redis": ">=5.3.2,<6.2@stable"}}]}',
+    }
+    plan = plan_build(files, "php")
+    assert "'redis 5.3.2:6.0.0 6.0.0:6.2.0'" in plan.script
+    assert (plan.build_image.version, "libonig-dev" in plan.system_packages) == ("8.6-apache", True)
