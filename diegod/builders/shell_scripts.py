@@ -4,6 +4,9 @@ import shlex
 from collections.abc import Mapping
 from importlib.resources import files
 
+#: The functions that the scripts of all built-in builders can call.
+SHARED_SCRIPTS = ("scripts/command.sh", "scripts/cache.sh", "scripts/variables.sh")
+
 
 def read_script(path: str) -> str:
     """Read the script at `path`, which is relative to this package."""
@@ -17,5 +20,5 @@ def shell_assignments(values: Mapping[str, str]) -> str:
 
 def plan_script(path: str, /, **parameters: str) -> str:
     """Return a builder's script, after its parameters and the functions of common.sh."""
-    scripts = ("scripts/command.sh", "scripts/common.sh", path)
+    scripts = (*SHARED_SCRIPTS, "scripts/common.sh", path)
     return shell_assignments(parameters) + "".join(map(read_script, scripts))

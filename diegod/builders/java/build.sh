@@ -43,6 +43,11 @@ app=$PWD
 unset MAVEN_CONFIG
 export GRADLE_USER_HOME="$cache/gradle" MAVEN_USER_HOME="$cache/maven" \
     MAVEN_OPTS="-XX:MaxRAMPercentage=60.0 ${MAVEN_OPTS:-} -Dmaven.repo.local=$cache/maven/repository"
+# Maven copies the files of a repository in the source only once, and retains the modules that an
+# earlier build has installed. Those have no repository in their record.
+reset_if_changed "$(checksums -name '*.jar' ! -path '*/target/*' ! -path '*/build/*' -o -name '*.pom' | digest)" "$cache/maven/repository"
+grep -rlsZ --include=_remote.repositories '>=$' "$cache/maven/repository" | xargs -0r dirname -z | xargs -0r rm -rf
+touch_sources
 started=$(mktemp)
 build_assets
 program=$(find . -type f -newer "$started" -regex '.*/\(target\|build/libs\)/[^/]*\.[jw]ar' -print -quit)

@@ -70,7 +70,8 @@ install_manager() {
   PATH=$manager_directory/bin:$PATH
 }
 
-# Sets `key`, which changes with everything that an installation depends on, `hooks` and `reusable`.
+# Sets `key`, which changes with everything that an installation depends on, `reusable`, and `hooks`,
+# the install scripts that follow a reusable installation.
 prepare_node() {
   export NODE_ENV="${NODE_ENV:-production}"
   # The script can change the settings and the dependencies, so it runs before they are read.
@@ -78,6 +79,8 @@ prepare_node() {
   choose_manager
   description=$(node -e "$inspect_js" -- "$spec" "$1" "$DIEGOD_BASE_ID" "$members")
   eval "$description"
+  # The package managers cache a local archive by its name, or by its checksum in the lock file.
+  reset_if_changed "$archives" "$cache/npm" "$cache/pnpm" "$cache/yarn" "$cache/berry" "$cache/bun"
   configure_registry
   export npm_config_cache="$cache/npm" npm_config_logs_max=0 npm_config_update_notifier=false \
     npm_config_fund=false npm_config_audit=false HUSKY=0 NEXT_TELEMETRY_DISABLED=1
@@ -85,6 +88,7 @@ prepare_node() {
   case $flavor in
     pnpm)
       export npm_config_store_dir="$cache/pnpm" pnpm_config_store_dir="$cache/pnpm" \
+        npm_config_side_effects_cache=false pnpm_config_side_effects_cache=false \
         pnpm_config_verify_deps_before_run=false pnpm_config_update_notifier=false ;;
     yarn)
       export YARN_CACHE_FOLDER="$cache/yarn" SKIP_YARN_COREPACK_CHECK=1
@@ -137,20 +141,65 @@ install_dependencies() {
         echo "warning: Bun cannot read $lock_file, and ignores it. To repair it, run: bun install"
         lock_file=''
       fi
-      NODE_ENV=development bun install "$@" ${lock_file:+--frozen-lockfile} ;;
+      # With hard links, a script that changes a package would change the cache too.
+      NODE_ENV=development bun install --backend=copyfile "$@" ${lock_file:+--frozen-lockfile} ;;
   esac
 }
 
-run_install_hooks() {
-  echo "-----> Reusing the dependencies of the previous build"
-  for hook in $hooks; do
-    case $flavor:$hook in
-      berry:prepare) ;;
-      npm:*) npm run --ignore-scripts "$hook" ;;
-      *) "$manager" run "$hook" ;;
-    esac
-  done
+# Changes package.json, so that the package manager does not run these scripts.
+remove_scripts() {
+  cp -p package.json "$scratch/package.json"
+  node -e 'const fields = require("./package.json");
+    for (const name of process.argv.slice(1)) delete (fields.scripts || {})[name];
+    require("fs").writeFileSync("package.json", JSON.stringify(fields, null, 2) + "\n")' "$@"
 }
+
+# The archive appears by a rename, so an interrupted build leaves none.
+save_dependencies() {
+  {
+    find . -name node_modules -prune -print
+    for file in package-lock.json pnpm-lock.yaml yarn.lock bun.lock .yarn/install-state.gz; do
+      [ ! -f "$file" ] || echo "./$file"
+    done
+    echo ./package.json
+  } | tar -cf "$cache/modules-new" -T -
+  mv "$cache/modules-new" "$cache/modules-$key.tar"
+}
+
+# provide_dependencies SCOPE DIRECTORY: installs them, or extracts the last installation there.
+provide_dependencies() {
+  if [ -n "$reusable" ] && [ -f "$cache/modules-$key.tar" ]; then
+    echo "-----> Reusing the dependencies of the previous build"
+    mkdir -p "$2"
+    tar -C "$2" -xf "$cache/modules-$key.tar"
+    return
+  fi
+  rm -f "$cache"/modules-*
+  # shellcheck disable=SC2086  # one argument for each script
+  [ -z "$hooks" ] || remove_scripts $hooks
+  : >"$scratch/before"
+  install_dependencies "$1"
+  [ -z "$hooks" ] || cp -p "$scratch/package.json" package.json
+  # The archive would lack what a dependency's script has written to the project.
+  if find . \( -name node_modules -o -name .yarn \) -prune -o ! -type d -newer "$scratch/before" -print |
+    grep -qEv '/(package(-lock)?\.json|npm-shrinkwrap\.json|pnpm-(lock|workspace)\.yaml|yarn\.lock|\.yarnrc\.yml|bun\.lock)$'
+  then reusable=''; fi
+  [ -z "$reusable" ] || save_dependencies
+}
+
+# A script or a command may install dependencies itself, and then needs the dev dependencies.
+include_dev_dependencies() {
+  export npm_config_include=dev
+  [ "$flavor" = berry ] || export YARN_PRODUCTION=false
+  [ "$flavor" != pnpm ] || export npm_config_production=false
+}
+
+run_install_hooks() (
+  include_dev_dependencies
+  for hook in $hooks; do
+    [ "$flavor:$hook" = berry:prepare ] || "$manager" run "$hook" || exit
+  done
+)
 
 # Builds the members that the app needs, and the app. The working directory is the project's root.
 run_build_script() (
@@ -163,10 +212,8 @@ END
   modules=$PWD/node_modules
   cd "$1" || exit
   if [ -n "${DIEGOD_BUILD_COMMAND:-}" ]; then
-    # The command may install the dependencies again, and needs the dev dependencies.
-    export npm_config_include=dev PATH="$PWD/node_modules/.bin:$modules/.bin:$PATH"
-    [ "$flavor" = berry ] || export YARN_PRODUCTION=false
-    [ "$flavor" != pnpm ] || export npm_config_production=false
+    include_dev_dependencies
+    PATH=$PWD/node_modules/.bin:$modules/.bin:$PATH
     run_build_command
   elif [ -n "$build_script" ]; then
     echo "-----> Running $manager run $build_script"

@@ -12,7 +12,7 @@ from diegod.builders.node.package_managers import (
     choose_package_manager,
     selected_version,
 )
-from diegod.builders.shell_scripts import read_script, shell_assignments
+from diegod.builders.shell_scripts import SHARED_SCRIPTS, read_script, shell_assignments
 from diegod.builders.workspace import WORKSPACE_DIRECTORY, needed_members
 from diegod.builders.workspace_files import check_members
 from diegod.contracts.builder import APP_DIRECTORY, BaseImage, Source
@@ -58,7 +58,7 @@ class Project:
                 "heroku_scripts": " ".join(sorted(scripts.keys() & _HEROKU_SCRIPTS)),
                 "inspect_js": read_script("node/inspect.cjs"),
             }
-        ) + "".join(map(read_script, ("scripts/command.sh", "node/dependencies.sh")))
+        ) + "".join(map(read_script, (*SHARED_SCRIPTS, "node/dependencies.sh")))
 
     def server_script(self, *, retain_dev: bool, use: str = "server", installs: bool = True) -> str:
         """Return the build script.

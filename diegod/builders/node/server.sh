@@ -40,24 +40,10 @@ prune_dev_dependencies() {
         return
       fi
       # Yarn would run the project's install scripts again, without their dev dependencies.
-      cp -p package.json "$scratch/package.json"
-      npm pkg delete scripts.preinstall scripts.install scripts.postinstall
+      remove_scripts preinstall install postinstall
       yarn workspaces focus --all --production
       cp -p "$scratch/package.json" package.json ;;
   esac
-}
-
-# The archive appears by a rename, so an interrupted build leaves none.
-save_dependencies() {
-  rm -f "$cache"/modules-*
-  {
-    find . -name node_modules -prune -print
-    for file in package-lock.json pnpm-lock.yaml yarn.lock bun.lock .yarn/install-state.gz; do
-      [ ! -f "$file" ] || echo "./$file"
-    done
-    echo ./package.json
-  } | tar -cf "$cache/modules-new" -T -
-  mv "$cache/modules-new" "$cache/modules-$key.tar"
 }
 
 # Adds wrappers that replace themselves with a script's process, so that it receives signals.
@@ -113,17 +99,19 @@ elif [ -z "$build_script$built_members${DIEGOD_BUILD_COMMAND:-}$hooks$retain_dev
   [ -n "$reusable" ] && [ "$flavor" != berry ]; then
   scope=production
 fi
-if [ -n "$installs" ] && [ -n "$reusable" ] && [ -f "$cache/modules-$key.tar" ]; then
-  # If no script needs the dependencies, they go directly into the image.
+if [ -n "$installs" ]; then
+  # If no script needs the dependencies, those of the cache go directly into the image.
   if [ "$scope" = production ]; then target=$DIEGOD_IMAGE_ROOT$PWD; else target=.; fi
-  mkdir -p "$target"
-  tar -C "$target" -xf "$cache/modules-$key.tar"
+  provide_dependencies "$scope" "$target"
   run_install_hooks
-elif [ -n "$installs" ]; then
-  install_dependencies "$scope"
-  [ -z "$reusable" ] || save_dependencies
 fi
-if [ -d "$cache/next" ]; then mkdir -p "$app/.next"; rm -rf "$app/.next/cache"; mv "$cache/next" "$app/.next/cache"; fi
+if [ -d "$cache/next" ]; then
+  touch_sources
+  mkdir -p "$app/.next"
+  # Pages would be built from the responses that an earlier build has received.
+  rm -rf "$app/.next/cache" "$cache/next/fetch-cache"
+  mv "$cache/next" "$app/.next/cache"
+fi
 run_build_script "$app"
 if [ -d "$app/.next/cache" ]; then
   rm -rf "$cache/next-new"

@@ -53,6 +53,8 @@ install_packages() {
     [ ! -f artisan ] || mkdir -p bootstrap/cache storage/logs storage/app/public \
         storage/framework/cache storage/framework/sessions storage/framework/views
     [ ! -f artisan ] || rm -f bootstrap/cache/*.php public/hot
+    # Composer caches a local archive by its path.
+    reset_if_changed "$(checksums -name '*.zip' -o -name '*.tar' -o -name '*.tar.gz' -o -name '*.tgz' | digest)" "$COMPOSER_CACHE_DIR"
     composer install --no-dev --no-interaction --no-progress --optimize-autoloader ||
         fail $? "Composer cannot install the dependencies. If composer.json has changed, run: composer update"
     # Heroku runs this script too.

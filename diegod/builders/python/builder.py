@@ -1,6 +1,7 @@
 """Detects Python apps and plans their builds. `install.sh` does the work."""
 
 import hashlib
+import posixpath
 import re
 import shlex
 from collections.abc import Iterator, Mapping
@@ -15,6 +16,7 @@ from diegod.builders.python.dependencies import (
     Dependencies,
     editable_layout,
     find_dependencies,
+    local_archives,
     uses_pipenv,
     workspace_dependencies,
 )
@@ -92,6 +94,7 @@ class PythonBuilder:
             "server": server,
             "collects_static": manage if django_settings.collects_static_files(settings) else "",
             "compresses": "yes" if django_settings.compresses_offline(settings) else "",
+            "copied_packages_py": read_script("python/copied_packages.py"),
             "run_sh": _pipenv_scripts(source) + read_script("python/run.sh"),
         }
         tool = {"poetry": "Poetry", "pipenv": "Pipenv"}.get(dependencies.tool, dependencies.tool)
@@ -155,7 +158,8 @@ def _install_parameters(
         "origin": dependencies.origin,
         "requirements": "\n".join(dependencies.requirements),
         "installs_project": "yes" if dependencies.installs_project else "",
-        "inputs": "\n".join(way_up + each for each in sorted(dependencies.inputs)),
+        "inputs": "\n".join(posixpath.join(way_up, x) for x in sorted(dependencies.inputs)),
+        "archives": "\n".join(way_up + each for each in local_archives(source)),
         "plan_key": "" if layout is None else key.hexdigest(),
     }
 

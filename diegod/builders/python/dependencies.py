@@ -6,14 +6,31 @@ from dataclasses import dataclass, field
 
 from diegod.builders.app_source import first_path, read_toml, readable_text, table_at, text_at
 from diegod.builders.python.pyproject import Pyproject
-from diegod.contracts.builder import BuildError, Source
+from diegod.contracts.builder import APP_DIRECTORY, BuildError, Source
 
 #: Build backends whose editable installation only refers to the source directory.
 _PLAIN_BACKENDS = ("hatchling", "uv_build", "poetry", "flit_core", "pdm", "setuptools")
+#: With these settings, even an editable installation runs code or copies files.
 _BUILD_STEPS = (
-    *("tool.poetry.build", "tool.setuptools.ext-modules", "tool.hatch.build.hooks"),
-    "tool.hatch.build.targets.wheel.hooks",
+    *(
+        "project.dynamic",
+        "tool.poetry.build",
+        "tool.uv.build-backend.data",
+        "tool.hatch.metadata.hooks",
+    ),
+    *("tool.flit.external-data", "tool.pdm.build.custom-hook", "tool.pdm.build.wheel-data"),
+    *(
+        f"tool.setuptools.{key}"
+        for key in ("ext-modules", "cmdclass", "script-files", "data-files")
+    ),
+    *(
+        f"tool.hatch.build.{target}{key}"
+        for target in ("", "targets.wheel.")
+        for key in ("hooks", "force-include", "shared-data", "shared-scripts")
+    ),
 )
+_BUILD_FILES = ("setup.py", "pdm_build.py", "hatch.toml")
+_ARCHIVE = re.compile(r"(.*/)?\w[\w.-]*-\d[\w.!+-]*\.(whl|tar\.gz|zip)", re.ASCII)
 _INCLUDE = re.compile(r"(?:-r|-c|--requirement|--constraint)[ =]*(\S+)")
 _LOCAL = re.compile(
     r"(?P<option>-e|--editable|-f|--find-links)?[ =]*(?:[\w.\[\],-]+ *@ *)?(?:file:(?://)?)?"
@@ -71,6 +88,11 @@ def workspace_dependencies(root: Source) -> Dependencies:
     if origin != "uv.lock":  # the members that it installs are unknown
         found.inputs.add(".")
     return found
+
+
+def local_archives(source: Source) -> list[str]:
+    """Return the wheels and source archives. Many settings can make a tool search a directory."""
+    return sorted(filter(_ARCHIVE.fullmatch, source.paths()))
 
 
 def uses_pipenv(source: Source) -> bool:
@@ -164,7 +186,7 @@ def _add_local(found: Dependencies, line: str) -> None:
 
 
 def _prefix(directory: str) -> str:
-    normal = posixpath.normpath(directory)
+    normal = posixpath.normpath(re.sub(rf"^({APP_DIRECTORY}|\$\{{\w+\}})(/|$)", "./", directory))
     return "" if normal == "." else f"{normal}/"
 
 
@@ -188,8 +210,8 @@ def editable_layout(source: Source, dependencies: Dependencies) -> list[str] | N
         backend = project.get("build-system.build-backend", "setuptools")
         if (
             not backend.startswith(_PLAIN_BACKENDS)
-            or f"{directory}setup.py" in source.paths()
-            or any(map(project.has, (*_BUILD_STEPS, "project.dynamic")))
+            or first_path(source, *(directory + name for name in _BUILD_FILES))
+            or any(map(project.has, _BUILD_STEPS))
         ):
             return None
         module = re.compile(rf"{re.escape(directory)}(src/)?[^/]+(\.py|/__init__\.py)")

@@ -8,15 +8,30 @@ export PYTHONUNBUFFERED=1 PIP_CACHE_DIR="$downloads/pip" PIP_DISABLE_PIP_VERSION
     UV_CACHE_DIR="$downloads/uv" UV_LINK_MODE=copy UV_PYTHON_DOWNLOADS=never UV_NO_PROGRESS=1 \
     POETRY_CACHE_DIR="$downloads/poetry" POETRY_KEYRING_ENABLED=false
 
-# Prints everything that decides what is installed. Credentials do not, and can change each time.
+# Prints the checksums of the files at or below the paths on standard input.
+describe_paths() {
+    while IFS= read -r path; do
+        case $path in '') continue ;; /*) ;; *) path=./$path ;; esac
+        if [ -e "$path" ]; then find -L "$path" -xdev -type f -exec sha256sum {} + 2>/dev/null || true; fi
+    done | LC_ALL=C sort
+}
+
+# Prints everything that is known to decide what is installed. Credentials do not, and can change.
 describe_inputs() {
     echo "$DIEGOD_BASE_ID $python_id $plan_key $server"
-    env | grep -E '^(PIP|PIPENV|UV|POETRY)_' | grep -Ev '^[^=]*(PASSWORD|USERNAME|TOKEN)' |
-        sed 's|://[^/ ]*@|://|g' | LC_ALL=C sort
-    printf '%s\n' "$inputs" | while IFS= read -r path; do
-        path=./${path#/app/}
-        if [ "$path" != ./ ] && [ -e "$path" ]; then find -H "$path" -type f -exec sha256sum {} +; fi
-    done | LC_ALL=C sort
+    settings=$(env | grep -E '^(PIP|PIPENV|UV|POETRY)_' | grep -Ev '^[^=]*(PASSWORD|USERNAME|TOKEN)' |
+        sed 's|://[^/ ]*@|://|g' | LC_ALL=C sort)
+    printf '%s\n' "$settings"
+    compiler_variables
+    {
+        printf '%s\n' "$inputs" "$archives"
+        printf '%s\n' "$settings" | sed -En 's/^[A-Z_]*(CONSTRAINT|OVERRIDE|REQUIREMENT|CONFIG_FILE)=//p' | tr ' ' '\n'
+    } | describe_paths
+}
+
+# Prints the name of the cache's archive for the inputs, and for the copies of the last installation.
+archive_name() {
+    echo "$cache/$({ echo "$inputs_key"; [ ! -f "$cache/copied" ] || describe_paths <"$cache/copied"; } | digest).tar"
 }
 
 # Runs pip for the environment $1, which does not need a pip of its own.
@@ -120,6 +135,8 @@ print(os.path.dirname(os.path.realpath(os.__file__)))')
 install() {
     echo "-----> Installing dependencies${origin:+ from $origin}"
     "$python" -m venv --without-pip "$venv" || fail $? "the base image's Python has no venv module"
+    # The tools cache the wheel of a local source archive by its name, whatever the compiler's flags.
+    reset_if_changed "$({ echo "$archives" | describe_paths; compiler_variables; } | digest)" "$downloads"
     find_pip
     "install_with_$tool"
     if [ -n "$server" ] && [ ! -x "$venv/bin/$server" ]; then
@@ -133,6 +150,8 @@ install() {
         rm -rf "$downloads"
     fi
     rm -f "$cache"/*.tar
+    "$python" -I -c "$copied_packages_py" "$venv" >"$cache/copied"
+    archive=$(archive_name)
     save_standard_bytecode
     tar -C /opt -cf "$cache/incomplete" venv
     mv "$cache/incomplete" "$archive"
@@ -151,7 +170,8 @@ esac
 run_hook bin/pre_compile
 mkdir -p "$cache" /opt "$DIEGOD_IMAGE_ROOT/opt"
 [ ! -e "$venv" ] || fail 1 "the base image already has $venv, which the build creates. Use another image"
-archive=$cache/$(describe_inputs | digest).tar
+inputs_key=$(describe_inputs | digest)
+archive=$(archive_name)
 if [ -n "$plan_key" ] && [ -f "$archive" ]; then
     echo "-----> Reusing dependencies${origin:+: $origin is unchanged}"
     ln -s "$DIEGOD_IMAGE_ROOT$venv" "$venv"

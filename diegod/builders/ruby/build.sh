@@ -4,7 +4,9 @@ export BUNDLE_PATH="$bundle" BUNDLE_WITHOUT="${BUNDLE_WITHOUT:-development:test}
     BUNDLE_JOBS="$DIEGOD_JOBS" RACK_ENV="${RACK_ENV:-production}" RAILS_ENV="${RAILS_ENV:-production}"
 
 install_gems() {
-    archive=$(keyed_directory gems "$(ruby -v)" "$BUNDLE_WITHOUT")/bundle.tar
+    # Bundler does not install a version again, even if its file or its build options have changed.
+    options=$(env | grep -E '^BUNDLE_(BUILD__|FORCE_RUBY_PLATFORM|WITH=|ONLY=)' | LC_ALL=C sort; compiler_variables)
+    archive=$(keyed_directory gems "$(ruby -v)" "$BUNDLE_WITHOUT" "$options" "$(checksums -name '*.gem')")/bundle.tar
     mkdir -p "$bundle"
     [ ! -f "$archive" ] || tar -C "$bundle" -xpf "$archive"
     # The lock file of a Mac or of Windows may list no platform that this image can use.
@@ -14,7 +16,11 @@ install_gems() {
     fi
     [ -z "$is_locked" ] || export BUNDLE_FROZEN=true
     # A removed gem passes the check, but must not remain in the image.
-    inputs=$(cat "$gemfile" "$gemfile.lock" gems.locked 2>/dev/null | digest)
+    # The installation also creates the commands of the gems that have a path.
+    inputs=$({
+        checksums -name 'Gemfile*' -o -name 'gems.rb' -o -name gems.locked -o -name '*.gemspec'
+        find . -name node_modules -prune -o -path './*/bin/*' -print -o -path '*/exe/*' -print | LC_ALL=C sort
+    } | digest)
     if [ "$inputs" = "$(cat "$bundle/inputs" 2>/dev/null)" ] && bundle check >/dev/null 2>&1; then
         step "Reusing the gems of the previous build"
         return
@@ -31,6 +37,7 @@ install_gems() {
 # Pages of the previous release still request its assets, so the last versions are retained.
 precompile_assets() {
     archive=$DIEGOD_CACHE/rails-assets.tar
+    touch_sources
     [ ! -f "$archive" ] || tar -xf "$archive" --skip-old-files
     # Rails loads the app, which requires these settings but does not use them.
     [ -n "${RAILS_MASTER_KEY:-}" ] || export SECRET_KEY_BASE="${SECRET_KEY_BASE:-placeholder}"

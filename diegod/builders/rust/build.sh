@@ -14,13 +14,17 @@ elif [ -n "${RUST_VERSION:-}" ]; then
     # rustup would download the image's toolchain again under the name in rust-toolchain.toml.
     export RUSTUP_TOOLCHAIN="$RUST_VERSION"
 fi
-CARGO_TARGET_DIR=$(keyed_directory rust-target "$(rustc -V)")
+# Cargo never compiles a vendored crate again, unless its version changes.
+CARGO_TARGET_DIR=$(keyed_directory rust-target "$(rustc -V)" "$(checksums -name .cargo-checksum.json)")
 export CARGO_TARGET_DIR CARGO_HOME="$DIEGOD_CACHE/cargo" CARGO_BUILD_JOBS="${CARGO_BUILD_JOBS:-$DIEGOD_JOBS}" \
     CARGO_PROFILE_RELEASE_STRIP="${CARGO_PROFILE_RELEASE_STRIP:-debuginfo}" SQLX_OFFLINE="${SQLX_OFFLINE:-true}"
 
+# A directory in vendor/ can also be a path dependency or a patch, which has no checksums.
+touch_crates() {
+    touch_sources -o -type d -path '*/vendor/*' -exec test -f {}/.cargo-checksum.json \;
+}
+
 compile() {
-    # Cargo detects changes by modification times, which are the same in every upload.
-    find . -path ./vendor -prune -o -type f -writable -exec touch {} +
     # Without Cargo.lock, the versions of the last build are retained.
     lock=$CARGO_TARGET_DIR/Cargo.lock
     if [ -z "$is_locked" ] && [ -f "$lock" ]; then cp "$lock" .; fi
@@ -46,9 +50,9 @@ for_results() {
 }
 
 rm -rf target
+touch_crates
 if [ -n "$program" ]; then
     # If the command runs Cargo, it finds the output in the usual place, and no earlier result.
-    find . -path ./vendor -prune -o -type f -writable -exec touch {} +
     for_results rm -f
     ln -s "$CARGO_TARGET_DIR" target
 fi

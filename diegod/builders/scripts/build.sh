@@ -69,6 +69,8 @@ if [ -n "$member" ]; then
     ln -s "${top#/}/$member" /app
 fi
 cd -P /app
+DIEGOD_STARTED=$(mktemp)
+export DIEGOD_STARTED DIEGOD_TOP="$top"
 sh -e "$scripts/plan.sh" || report_failure $?
 
 if [ ! -d "/app/$output_directory" ]; then

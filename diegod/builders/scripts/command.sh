@@ -1,16 +1,3 @@
-# Functions for the scripts of all builders, including Node.js.
-
-# Makes the generated sh scripts among these files pass on variables such as a.b to the app.
-pass_variables() {
-    for generated; do
-        shift
-        if [ -f "$generated" ] && [ ! -L "$generated" ] && read -r first_line <"$generated"; then
-            case $first_line in '#!/bin/sh' | '#!/usr/bin/env sh') set -- "$@" "$generated" ;; esac
-        fi
-    done
-    [ $# = 0 ] || sed -i '1r /diegod/scripts/restart_in_bash.sh' "$@"
-}
-
 # Runs the manifest's build.command in the working directory, if there is one.
 run_build_command() (
     [ -n "${DIEGOD_BUILD_COMMAND:-}" ] || exit 0

@@ -22,13 +22,19 @@ tar -X "$scratch/secrets" -cf "$scratch/source.tar" .
 tar -C "$work" -xmof "$scratch/source.tar"
 rm "$scratch/source.tar"
 while IFS= read -r path; do ln -s "$PWD/$path" "$work/$path"; done <"$scratch/secrets"
-source_directory=$app
+source_directory=$app DIEGOD_TOP=$work
+touch "$DIEGOD_STARTED"
 cd "$work" || exit
-if [ -n "$installed" ]; then run_install_hooks; else install_dependencies all; fi
+if [ -n "$installed" ]; then echo "-----> Reusing the dependencies of the previous build"; else provide_dependencies all .; fi
+: >"$scratch/installed"
+run_install_hooks
 started=$(mktemp)
 status=0
 run_build_script ".$member" || status=$?
-[ "$status" -ge 128 ] || echo "$key" >"$cache/site-key"
+[ "$status" != 0 ] || run_heroku_script heroku-cleanup
+# If a script has changed the packages, the next build extracts them again. Hidden entries are caches.
+changed=$(find . -path '*/node_modules/.*' -name '.*' ! -name .pnpm ! -name .bun ! -name .prisma -prune -o \
+  -path '*/node_modules/*' -cnewer "$scratch/installed" -print | head -n 1)
+[ "$status" -ge 128 ] || [ -n "$changed" ] || [ ! -d node_modules ] || [ -z "$reusable" ] || echo "$key" >"$cache/site-key"
 [ "$status" = 0 ] || exit "$status"
-run_heroku_script heroku-cleanup
 cd ".$member" || exit
