@@ -27,6 +27,7 @@ class AppSource:
     volume_paths: Sequence[str] = ()  # where the app's volumes are mounted
     steps: BuildSteps = field(default_factory=BuildSteps)  # from the manifest's `build`
     workspace: Workspace | None = None
+    hidden: Collection[str] = ()  # the files that .dockerignore lists, which no site serves
     #: The files and version manager tools that a builder has looked up.
     consulted: set[str] = field(default_factory=set, init=False)
 

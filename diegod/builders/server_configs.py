@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from diegod.builders.app_source import readable_text
+from diegod.builders.app_source import app_source, readable_text
 from diegod.contracts.builder import BuildError, Source
 from diegod.models.hints.invisible_characters import in_one_line
 
@@ -36,7 +36,7 @@ def foreign_config_notes(source: Source, pattern: str, advice: str) -> Iterator[
     """Report the files that match. Raises BuildError if one of them restricts access."""
     matching = filter(re.compile(pattern).fullmatch, source.paths())
     paths = sorted(path for path in matching if not _DEPENDENCIES.fullmatch(path))
-    for path in paths:
+    for path in (each for each in paths if each not in app_source(source).hidden):
         text = _COMMENT.sub("", readable_text(source, path))
         text = _HIDDEN_FILES.sub(lambda block: "\n" * block[0].count("\n"), text)
         if rule := _ACCESS_RULE.search(text):

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from itertools import islice
 
-from diegod.builders.app_source import readable_text
+from diegod.builders.app_source import app_source, readable_text
 from diegod.contracts.builder import Source
 
 _SERVER_FILE = re.compile(
@@ -42,7 +42,8 @@ _READS_MAX = 1000
 
 
 def server_signs(source: Source) -> Iterator[str]:
-    paths = [path for path in source.paths() if not _UNPUBLISHED.fullmatch(path)]
+    hidden = app_source(source).hidden
+    paths = [x for x in source.paths() if x not in hidden and not _UNPUBLISHED.fullmatch(x)]
     paths.sort(key=lambda path: (path.count("/"), path))
     yield from filter(_SERVER_FILE.fullmatch, paths)
     code = (path for path in paths if path.rpartition(".")[2] in _SERVER_CODE)

@@ -22,7 +22,10 @@ _PIDS_MAX = 2048
 #: The CPU weight and the scheduling priority. Other workloads have 50 by default.
 _LOW = 10
 _APP_USER = "1000:1000"
-_SCRIPTS = ("stage.sh", "build.sh", "apt.sh", "tools.sh", "mask.sh", "secret_patterns.awk")
+_SCRIPTS = (
+    *("stage.sh", "build.sh", "apt.sh", "tools.sh", "hidden.sh"),
+    *("mask.sh", "secret_patterns.awk"),
+)
 #: The app's values of these variables are meant for its own image, and would break the build.
 _RUNTIME_ONLY = ("PATH", "HOME", "LD_PRELOAD", "PYTHONHOME", "TMPDIR")
 

@@ -41,6 +41,7 @@ class LayerEntry:
     gid: int = 0
     size: int = 0
     source: str = ""  # the local path of a file, or the target of a link
+    content: bytes = b""  # of a file that has no local path
 
 
 @dataclass(frozen=True)
@@ -228,6 +229,9 @@ def entry_content(entry: LayerEntry, end: int | None = None, start: int = 0) -> 
     """Read the entry's content up to its listed size, so a log file may grow in the meantime."""
     left = (entry.size if end is None else end) - start
     if left <= 0:
+        return
+    if entry.content:
+        yield entry.content[start : start + left]
         return
     try:
         with open(entry.source, "rb") as file:

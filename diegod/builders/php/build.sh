@@ -1,5 +1,5 @@
 # Compiles a PHP app's extensions, installs its Composer packages, and adds the server's files.
-# shellcheck disable=SC2154  # the builder prepends the parameters
+# shellcheck disable=SC2154,SC1091  # the builder prepends the parameters
 settings=${PHP_INI_DIR:-/usr/local/etc/php}
 
 # shellcheck disable=SC2086  # one argument for each extension
@@ -85,6 +85,11 @@ install_server() {
         mkdir -p vendor/bin
         ln -sf "$server/bin/serve-php" "vendor/bin/$name"
     done
+    # Apache denies each file that has a link here. The app's code can still read it.
+    . /diegod/scripts/hidden.sh
+    mkdir "$directory/hidden"
+    unchanged_hidden -newer | for_lines cp -sP --parents -t "$directory/hidden"
+    [ ! -L /app ] || cp -P /app "$directory/hidden/app"
     # Apache's PHP module does not read .user.ini itself.
     {
         [ -f "$settings/php.ini" ] || cat "$settings/php.ini-production" 2>/dev/null || true

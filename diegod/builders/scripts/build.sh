@@ -5,6 +5,7 @@
 set -eu
 scripts=/diegod/scripts
 . "$scripts/parameters.sh"
+. "$scripts/hidden.sh"
 export DIEGOD_CACHE=/diegod/cache/builder DIEGOD_IMAGE_ROOT=/diegod/image DIEGOD_BASE_ID
 export DIEGOD_SECRET_PATHS="$secret_paths" DIEGOD_TOOLS=/tmp/diegod-tools DIEGOD_MEMORY_MB="$memory_mb" DIEGOD_JOBS
 DIEGOD_JOBS=$(awk -v cpus="$(nproc 2>/dev/null || echo 1)" -v jobs=$((memory_mb / 512)) -v limit="$memory_mb" \
@@ -63,6 +64,7 @@ if [ -n "$packages" ]; then
 fi
 [ -z "$tools" ] || sh "$scripts/tools.sh"
 copy_tree /diegod/source "$top"
+rm -f "$top/${hidden_list##*/}"
 chown 0:0 "$top"
 if [ -n "$member" ]; then
     rm -rf /app
@@ -76,6 +78,10 @@ sh -e "$scripts/plan.sh" || report_failure $?
 if [ ! -d "/app/$output_directory" ]; then
     echo "error: the build did not create the directory $output_directory"
     exit 1
+fi
+# Many frameworks serve these directories. Apache needs .htaccess and included code.
+if [ -f "$hidden_list" ]; then
+    unchanged_hidden -newer | LC_ALL=C grep -aE '/(public|static)/' | LC_ALL=C grep -aEv '/\.[^/]*$|\.php$' | for_lines rm -f
 fi
 output=/app/$output_directory target=$DIEGOD_IMAGE_ROOT/app
 if [ -n "$member" ] && [ "$output_directory" = . ]; then

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh disable=SC2154,SC1091
 # Copies the directory `root` and the configuration of nginx to `site`, which becomes the image's /app.
 root=${root:-$source_root}
 # The other files of a workspace are not part of the site.
@@ -6,6 +6,9 @@ root=${root:-$source_root}
   for link; do
     case $(realpath -m "$link")/ in "$0"/*) ;; *) echo "Not published, because it leaves the app: ${link#./}"; rm "$link" ;; esac
   done' "$(pwd -P)" {} +
+. /diegod/scripts/hidden.sh
+if [ -n "${source_directory:-}" ]; then written=-cnewer; else written=-newer; fi
+unchanged_hidden "$written" | for_lines rm -f
 if [ ! -d "$root" ]; then
   echo "Staticfile: the root directory '$root' does not exist after the build. Correct its name." >&2
   exit 1
@@ -34,6 +37,12 @@ mkdir -p "$site/public" "$site/hashed" "$site/bin"
     fi
   done | sort -u >"$lists/hashed"
   comm -23 "$lists/all" "$lists/hashed" >"$lists/public"
+  if [ -f "$hidden_list" ] && [ -n "${source_directory:-}" ]; then
+    copies_of_hidden <"$lists/public" >"$lists/copies"
+    sed 's|^\./|Not published, because .dockerignore lists its source: |' "$lists/copies"
+    comm -23 "$lists/public" "$lists/copies" >"$lists/rest"
+    mv "$lists/rest" "$lists/public"
+  fi
   for part in public hashed; do
     [ -s "$lists/$part" ] || continue
     TAR_OPTIONS=--no-unquote tar -chf "$lists/$part.tar" -T "$lists/$part"

@@ -24,6 +24,7 @@ class _Repository:
     modes: Mapping[str, int] = field(default_factory=dict)  # of the tracked files
     directories: Collection[str] = ()  # those that contain tracked files
     ignores_case: bool = False
+    exists: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,9 +38,12 @@ class GitRules:
     is_ignored: bool = False  # the directory is ignored, except for its tracked files
 
     def ignores(self, name: str, is_directory: bool) -> bool:
+        return not self.tracks(name) and self._matches(name, is_directory)
+
+    def tracks(self, name: str) -> bool:
+        """Whether the entry is a tracked file, or contains one."""
         path = self.prefix + name
-        is_tracked = path in self.repository.modes or path in self.repository.directories
-        return not is_tracked and self._matches(name, is_directory)
+        return path in self.repository.modes or path in self.repository.directories
 
     def tracked_mode(self, name: str) -> int:
         """Return the entry's mode in git's index, or 0."""
@@ -97,7 +101,7 @@ def _of_repository(top: Path) -> GitRules:
     shared = own / os.fsdecode(_content(own / "commondir").strip())
     config = _content(shared / "config")
     modes = tracked_modes(_content(own / "index"), 32 if _USES_SHA256.search(config) else 20)
-    repository = _Repository(modes, _directories(modes), bool(_IGNORES_CASE.search(config)))
+    repository = _Repository(modes, _directories(modes), bool(_IGNORES_CASE.search(config)), True)
     return GitRules(repository).with_file(shared / "info" / "exclude").with_file(top / GITIGNORE)
 
 

@@ -11,6 +11,12 @@ from diegod.world.text_files import optional_text
 _VERSION_CONTROL = frozenset({".git", ".hg", ".svn", ".jj", "_darcs"})
 _CLUTTER = frozenset({"__pycache__", ".DS_Store", ".mypy_cache", ".pytest_cache", ".ruff_cache"})
 _TEMPLATE_SUFFIXES = (".example", ".sample", ".template", ".dist", ".defaults", ".schema")
+_PRIVATE_NAME = re.compile(
+    r"(?i).*(secret|credential|password).*|\.?env\..*|id_(rsa|ecdsa|ed25519)"
+    r"|\.(npmrc|netrc|pypirc|ssh|aws|kube|docker|terraform)|auth\.json|local_settings\.py|data|logs?"
+    r"|.*\.(env|pem|key|p12|pfx|jks|keystore|tfstate|tfvars|sqlite3?|db|dump|sql(\.gz)?|log|bak)"
+    r"|.*\.local(\.\w+)?"
+)
 #: Front-end tools copy variables with these prefixes into the code that browsers download.
 _PUBLIC_LINE = re.compile(
     r"\s*(#.*|(export\s+)?"
@@ -37,6 +43,11 @@ def local_kind(name: str, path: str, is_directory: bool) -> LocalKind | None:
     if not is_directory and _has_local_variables(name.lower(), path):
         return LocalKind.VARIABLES
     return None
+
+
+def may_be_private(name: str) -> bool:
+    """Whether the name is typical of credentials or of local data."""
+    return _PRIVATE_NAME.fullmatch(name) is not None
 
 
 def can_be_included(name: str) -> bool:

@@ -19,6 +19,14 @@ class Topic(Enum):
     GIT_OVERRIDDEN = (
         "Uploaded although git ignores it, because .cfignore or the Dockerfile selects it: {}."
     )
+    DOCKER_IGNORED = (
+        "Not uploaded, because .dockerignore lists it and git does not track it: {}. To upload a "
+        "path, add !PATH to .dockerignore."
+    )
+    HIDDEN = (
+        "Uploaded although .dockerignore lists it, because no Dockerfile is used: {}. No site "
+        "serves these files. To omit a path, add it to .cfignore."
+    )
     CRLF_SCRIPT = (
         "Linux cannot execute a script with Windows line endings (CRLF): {}. If the app runs it "
         "directly, convert it to LF, and add `* text=auto eol=lf` to .gitattributes."

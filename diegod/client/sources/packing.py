@@ -5,6 +5,7 @@ Nothing is written to the local disk: the files of a missing blob are read again
 
 import bisect
 import itertools
+import stat
 from collections.abc import Iterator, Sequence
 from functools import partial
 
@@ -22,15 +23,22 @@ from diegod.client.sources.boundaries import cut_offsets
 from diegod.client.sources.tree import SourceError, SourceTree
 from diegod.models.definitions import file_layers
 
+#: builders/scripts/hidden.sh reads this file.
+_HIDDEN_LIST = ".diegod-hidden"
+
 
 def pack_source(tree: SourceTree, domain: str) -> FileLayer:
     """Read the files, and return their layer for `Client.imported_images.add_layer`.
 
     Raises SourceError. The upload raises PackingError if a file has changed since.
     """
+    entries = [*tree.entries]
+    if listed := "".join(f"./{x}\n" for x in tree.hidden).encode("utf-8", "surrogateescape"):
+        mode = stat.S_IFREG | 0o644
+        entries.append(LayerEntry(_HIDDEN_LIST, mode, size=len(listed), content=listed))
     try:
-        archive = _Archive(tree.entries, domain)
-        offsets = (0, *cut_offsets(tree.entries), archive.size)
+        archive = _Archive(entries, domain)
+        offsets = (0, *cut_offsets(entries), archive.size)
         blobs = [partial(archive.blob, start, end) for start, end in itertools.pairwise(offsets)]
         return layer_of(blobs, domain)
     except PackingError as error:

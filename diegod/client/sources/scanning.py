@@ -66,6 +66,7 @@ class _Scan:
         self._checkout_problems = Notes()
         self._submodules = checkout.declared_submodules(top)
         self._omitted: list[str] = []
+        self._hidden: list[str] = []
         self._selection = SourceSelection(top, dockerfile, self._notes)
         has_dockerignore = dockerfile and os.path.exists(top / DOCKERIGNORE)
         self._ignore_file = DOCKERIGNORE if has_dockerignore else CFIGNORE
@@ -85,7 +86,7 @@ class _Scan:
             if len(self._entries) > limits.SOURCE_FILES_MAX + 1:
                 raise self._too_large(size_report.too_many_files(self._entries))
         notes, problems = self._notes.sentences(), self._checkout_problems.sentences()
-        tree = SourceTree(self._top, self._entries, notes, problems, self._omitted)
+        tree = SourceTree(self._top, self._entries, notes, problems, self._omitted, self._hidden)
         if tree.size > limits.SOURCE_MIB_MAX << 20:
             raise self._too_large(size_report.too_many_bytes(self._entries))
         return tree
@@ -136,6 +137,8 @@ class _Scan:
             return []
         self._add_directory(posixpath.dirname(path))
         self._entries.append(entry)
+        if scope.is_hidden:
+            self._hidden.append(path)
         return []
 
     def _check_submodule(self, path: str, local_path: str, outer: IgnoreScope) -> None:

@@ -3,7 +3,6 @@
 docs/reference/app-files.md states these rules for users.
 """
 
-import os
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -25,6 +24,7 @@ from diegod.client.sources.local_files import (
     can_be_included,
     is_symfony_defaults,
     local_kind,
+    may_be_private,
 )
 from diegod.client.sources.notes import Notes, Topic
 from diegod.client.sources.patterns import PatternList
@@ -35,8 +35,6 @@ _BUILD_SETTINGS = frozenset(
     | {".tool-versions", "mise.toml", ".mise.toml", ".bun-version", ".go-version", ".ruby-version"}
     | {".java-version", ".sdkmanrc", "system.properties", ".php-version", "rust-toolchain.toml"}
 )
-#: With a committed vendor/, .dockerignore can list these. They select PHP's version and extensions.
-_COMPOSER_FILES = frozenset({"composer.json", "composer.lock"})
 #: They can contain passwords, and a static site would serve them. `cf push` omits them too.
 _MANIFESTS = frozenset({"manifest.yml", "manifest.yaml"})
 _TOPICS = {
@@ -52,6 +50,7 @@ class IgnoreScope:
     git: GitRules | None  # None: .gitignore does not apply here
     top_level: Sequence[TopLevelRules]
     is_excluded: bool = False  # a directory that is scanned only for entries that are included
+    is_hidden: bool = False  # .dockerignore lists it, but a builder gets it
 
 
 class SourceSelection:
@@ -67,7 +66,6 @@ class SourceSelection:
         #: Users of `cf push` and `docker build` may not expect .gitignore to apply.
         self._reports_git_ignored = bool(cf or dockerfile)
         self._required: Collection[str] = _BUILD_SETTINGS
-        self._needs_composer_files = not dockerfile and os.path.isdir(directory / "vendor/composer")
         self._copied = PatternList()
         if dockerfile:
             self._required = {dockerfile, "Procfile", *([docker.name] if docker else [])}
@@ -85,18 +83,39 @@ class SourceSelection:
     ) -> IgnoreScope | None:
         """Return None if neither the entry nor anything in it is uploaded."""
         top_level = [rules.at(path, is_directory) for rules in outer.top_level]
-        if self._needs_composer_files and path in _COMPOSER_FILES:
-            top_level = [rules for rules in top_level if rules.name != DOCKERIGNORE]
         scope = IgnoreScope(outer.git, top_level)
         if self._is_local(scope, path, local_path, is_directory):
             return None
         if self._is_required(scope, path):
             return scope
         if ignoring := [rules for rules in top_level if rules.ignores]:
+            is_only_docker = [each.name for each in ignoring] == [DOCKERIGNORE]
+            if (
+                is_only_docker
+                and not self._is_for_dockerfile
+                and self._is_in_project(outer, path, is_directory)
+            ):
+                return replace(scope, is_excluded=is_directory, is_hidden=True)
             is_needed = all(rules.may_include_below(path) for rules in ignoring)
             is_needed = is_needed or self._has_required_below(path)
             return replace(scope, is_excluded=True) if is_directory and is_needed else None
         return self._apply_gitignore(scope, path, is_directory)
+
+    def _is_in_project(self, outer: IgnoreScope, path: str, is_directory: bool) -> bool:
+        """Whether git tracks an entry that only .dockerignore lists.
+
+        An unpacked archive has no repository, so the entry's name decides.
+        """
+        git, name = outer.git, path.rpartition("/")[2]
+        if git is None or git.ignores(name, is_directory):
+            return False
+        is_tracked = git.tracks(name) if git.repository.exists else not may_be_private(name)
+        if not is_tracked or "\n" in name:
+            self._notes.add(Topic.DOCKER_IGNORED, path, is_directory)
+            return False
+        if not outer.is_hidden:
+            self._notes.add(Topic.HIDDEN, path, is_directory)
+        return True
 
     def _is_required(self, scope: IgnoreScope, path: str) -> bool:
         if path not in self._required:

@@ -28,6 +28,7 @@ class SourceTree:
     notes: Sequence[str] = ()  # sentences for the user about what is not uploaded
     checkout_problems: Sequence[str] = ()  # sentences about files that git has not downloaded
     omitted: Sequence[str] = ()  # paths that are not uploaded, without the contents of directories
+    hidden: Collection[str] = ()  # uploaded files that .dockerignore lists. No site serves them
 
     @property
     def size(self) -> int:

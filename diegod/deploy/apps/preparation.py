@@ -237,6 +237,7 @@ def _app_source(source: SourceTree, config: AppConfig, target: PushTarget) -> Ap
         name=target.name,
         steps=config.build.steps,
         volume_paths=[each.path for owner in owners for each in owner.volumes],
+        hidden={*source.hidden},
     )
 
 

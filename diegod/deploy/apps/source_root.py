@@ -106,7 +106,8 @@ def scan_workspace(
             for x in app.entries
         ),
     ]
-    return SourceTree(root, entries, [*outer.notes, *outer.checkout_problems])
+    hidden = [*outer.hidden, *(f"{workspace.app}/{each}" for each in app.hidden)]
+    return SourceTree(root, entries, [*outer.notes, *outer.checkout_problems], hidden=hidden)
 
 
 def docker_context(directory: Path, steps: BuildSteps, dockerfile: str) -> Path:

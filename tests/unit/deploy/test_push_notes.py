@@ -258,10 +258,24 @@ def test_only_the_tracked_defaults_of_symfony_are_uploaded():
 )
 def test_an_omitted_access_rule_is_reported(ignore_file, pattern, fixed_file):
     rules = {"data/.htaccess": "Require all denied", "data/a/.htaccess": "# Deny from all"}
+    git(Path(), "init")
     found = notes({"index.php": "", "p/index.php": "", ignore_file: pattern, **rules})
     assert "restricts access: data/.htaccess. " in found
     assert "serve-php DIRECTORY" in found
     assert "restricts access" not in notes({fixed_file: f"{pattern}\n!data/.htaccess"})
+
+
+@pytest.mark.parametrize("add", [track, lambda files: write_files(Path(), files)])
+def test_a_front_end_that_dockerignore_lists_is_planned(add):
+    program = {"go.mod": "module a\ngo 1.22", "main.go": "package main\nfunc main() {}"}
+    add({**program, "web/package.json": "{}", ".dockerignore": "/web/"})
+    assert "`build.command: cd web && " in notes({})
+
+
+def test_a_server_that_dockerignore_lists_does_not_stop_a_static_site():
+    track({"index.html": "", "api/server.js": "require('express')", ".dockerignore": "api"})
+    push = prepare({})
+    assert (push.builder, push.source.hidden) == ("static", ["api/server.js"])
 
 
 def test_a_replaced_entrypoint_is_reported():

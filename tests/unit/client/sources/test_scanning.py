@@ -15,8 +15,12 @@ def test_all_three_ignore_files_apply(tmp_path):
     ignores = {".gitignore": "dist\n*.key", ".cfignore": "  docs\r\n", ".dockerignore": "*.md"}
     write_files(tmp_path, ignores)
     write_files(tmp_path, ["dist/a", "static/a.key", "docs/a", "a.md", "static/a.md"])
+    git(tmp_path, "init")
     assert uploaded(tmp_path) == uploaded(tmp_path, for_dockerfile=True) == {"static/a.md"}
-    assert scan_source(tmp_path).notes == [Topic.GIT_IGNORED.value.format("dist/, static/a.key")]
+    assert scan_source(tmp_path).notes == [
+        Topic.GIT_IGNORED.value.format("dist/, static/a.key"),
+        Topic.DOCKER_IGNORED.value.format("a.md"),
+    ]
 
 
 @pytest.mark.parametrize(
@@ -42,24 +46,36 @@ def test_only_selected_paths_override_gitignore(tmp_path, selecting):
 )
 def test_ignore_rules_follow_docker_where_buildah_differs(tmp_path, text, expected):
     write_files(tmp_path, {".dockerignore": text, "a/x": "", "a/b.c": "", "b.c": ""})
-    assert uploaded(tmp_path) == expected
+    assert uploaded(tmp_path, for_dockerfile=True) == expected
 
 
 def test_build_settings_are_uploaded_despite_dockerignore(tmp_path):
     write_files(tmp_path, {".dockerignore": "*", "Aptfile": "", "ci/Dockerfile": "", "ci/a": ""})
+    git(tmp_path, "init")
     assert uploaded(tmp_path) == {"Aptfile"}
     assert uploaded(tmp_path, for_dockerfile=True, dockerfile="ci/Dockerfile") == {"ci/Dockerfile"}
 
 
-def test_composer_files_of_vendored_packages_are_uploaded_despite_dockerignore(tmp_path):
-    names = {"composer.json", "composer.lock"}
-    write_files(tmp_path, {".dockerignore": "composer.*", **dict.fromkeys(names, "")})
-    assert not names & uploaded(tmp_path)
-    write_files(tmp_path, {"vendor/composer/installed.json": "", "Dockerfile": ""})
-    assert names <= uploaded(tmp_path)
-    assert not names & uploaded(tmp_path, for_dockerfile=True)
-    write_files(tmp_path, {".cfignore": "composer.*"})
-    assert not names & uploaded(tmp_path)
+@pytest.mark.parametrize("has_repository", [True, False])
+def test_a_builder_gets_the_files_of_the_project_that_dockerignore_lists(tmp_path, has_repository):
+    hidden = {"web/src/a.js", ".htaccess", "composer.json"}
+    rules = {".dockerignore": "*\n!*ignore\n!web/kept", ".cfignore": "a.md", ".gitignore": "out"}
+    write_files(tmp_path, rules)
+    write_files(tmp_path, [*hidden, "web/kept", "a.md", "web/.env"])
+    if has_repository:
+        git(tmp_path, "init")
+        git(tmp_path, "add", ".")
+        write_files(tmp_path, ["web/untracked"])
+    write_files(tmp_path, ["web/out/a", "web/server.pem", "secrets/a"])
+    assert uploaded(tmp_path) == {*hidden, "web/kept"}
+    assert uploaded(tmp_path, for_dockerfile=True) == {"web/kept"}
+    tree = scan_source(tmp_path)
+    assert {*tree.hidden} == hidden
+    omitted = "secrets/, web/server.pem" + ", web/untracked" * has_repository
+    assert tree.notes[1:] == [
+        Topic.DOCKER_IGNORED.value.format(omitted),
+        Topic.HIDDEN.value.format(".htaccess, composer.json, web/"),
+    ]
 
 
 def test_an_invalid_docker_pattern_is_reported_with_its_line(tmp_path):
