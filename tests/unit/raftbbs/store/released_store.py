@@ -14,6 +14,7 @@ from diegod.raftbbs.store.environment import ReadTransaction
 from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.store.tables import Tables
 from diegod.v1.app_pb2 import Release
+from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition, TaskScheduleDefinition
 from diegod.v1.imported_image_pb2 import ImportedImage
 from diegod.v1.record_pb2 import App, Cell, Domain, Lock, NetworkNode, Setting, Volume
@@ -72,6 +73,7 @@ def dump_store(tables: Tables, transaction: ReadTransaction) -> Iterator[Line]:
         ("router", tables.of(StoredRouter)),
         ("network_node", tables.of(NetworkNode)),
         ("credential", tables.of(Credential)),
+        ("database", tables.of(Database)),
     ):
         for record in records.scan(transaction):
             yield _line(kind, record)

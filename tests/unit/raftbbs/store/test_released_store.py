@@ -2,6 +2,7 @@
 
 The stores of formats 4 and 5 have the app `store` in the domain `shop`, with two successful
 releases and a failed one. Only its LRPs have its volume, its allow-list and its update order.
+The store of format 7 has a database of each engine, a removed one, and an app with bindings.
 """
 
 import gzip
@@ -41,6 +42,7 @@ KINDS = {
     "format-4": _FORMAT_4_KINDS,
     "format-5": _FORMAT_4_KINDS,
     "format-6": _FORMAT_4_KINDS,
+    "format-7": _FORMAT_4_KINDS | {"database"},
 }
 STATES = {
     "format-2": {"PENDING", "RUNNING", "COMPLETED", "RESOLVING"},
@@ -48,6 +50,7 @@ STATES = {
     "format-4": {"PENDING", "RUNNING", "COMPLETED"},
     "format-5": {"PENDING", "RUNNING", "COMPLETED"},
     "format-6": {"PENDING", "COMPLETED"},
+    "format-7": {"PENDING", "COMPLETED"},
 }
 
 
@@ -111,7 +114,7 @@ def test_member_resumes_with_the_log_and_term_of_an_earlier_releases_store(
 
 
 @pytest.mark.parametrize("release", sorted(KINDS)[1:])  # the store of format 2 has two members
-async def test_member_upgrades_the_store_and_retains_its_apps(tmp_path, monkeypatch, release):
+async def test_member_upgrades_the_store_and_retains_its_records(tmp_path, monkeypatch, release):
     monkeypatch.setattr(member, "MEMBER", "bbs-1")
     _unpack(release, tmp_path)
     async with member.running(tmp_path) as bbs:
@@ -121,7 +124,7 @@ async def test_member_upgrades_the_store_and_retains_its_apps(tmp_path, monkeypa
         with environment.begin_read() as transaction:
             assert StateView(tables, transaction).cluster_format() == CLUSTER_FORMAT
             now = list(dump_store(tables, transaction))
-    for kind in ("app", "release", "schedule"):
+    for kind in ("app", "release", "schedule", "database"):
         dumped = [line for line in _read_dump(release) if line["kind"] == kind]
         assert _known_fields([line for line in now if line["kind"] == kind], dumped) == dumped
 
