@@ -9,7 +9,7 @@ from diegod.cli.apps.group import AppArgument, app
 from diegod.cli.terminal.errors import NO_ANSWER, NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.log_flags import LogFlags, SearchFlags
 from diegod.cli.terminal.log_lines import LogStyle
-from diegod.cli.terminal.output import prefixed
+from diegod.cli.terminal.output import log_writers, prefixed
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.naming import app_name
@@ -70,15 +70,14 @@ async def logs(
     async with session.client() as client:
         found = await find_app(client, app_name(name))
         if build or release or deployment:
-            output = LogFollower(
-                session, client, prefixed(LogStyle(None, search.timestamps)), selection
-            )
+            writers = log_writers(session, prefixed(LogStyle(None, search.timestamps)))
+            output = LogFollower(session, client, writers, selection)
             find = _last_deployment if deployment else partial(last_task, build=build)
             await _copy_task(output, await find(client, found.app), flags)
         else:
             logs = await _instance_logs(client, found, process, selection)
             style = LogStyle(_label_width(logs), search.timestamps)
-            output = LogFollower(session, client, prefixed(style), selection)
+            output = LogFollower(session, client, log_writers(session, prefixed(style)), selection)
             if await output.show(logs, follow=flags.follow):
                 session.say(f"app {found.app.name} was removed")
                 return

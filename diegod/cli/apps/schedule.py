@@ -100,6 +100,8 @@ async def schedule(
             row = await find_schedule(client, name, job)
         else:
             return print_rows(session, view, (await find_app(client, name)).schedules)
-    if not flags.remove or session.output not in (Output.TABLE, Output.WIDE):
+    if session.output not in (Output.TABLE, Output.WIDE):
         print_row(session, view, row)
+    elif not (command or flags.remove):
+        print_rows(session, view, [row])
     return None

@@ -8,7 +8,7 @@ from diegod.cli.compose.group import LongProjectFlags, ServicesArgument, app
 from diegod.cli.terminal.errors import NO_ANSWER, USAGE, CliError
 from diegod.cli.terminal.log_flags import SearchFlags
 from diegod.cli.terminal.log_lines import LogStyle
-from diegod.cli.terminal.output import prefixed
+from diegod.cli.terminal.output import log_writers, prefixed
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.compose.deployed import find_project, model_of
@@ -62,7 +62,7 @@ async def logs(
         found = await find_logs(client, source, selection)
         width = max([prefix_width(deployed), *map(len, found.labels)])
         style = LogStyle(None if no_log_prefix else width, search.timestamps)
-        output = LogFollower(session, client, prefixed(style), selection)
+        output = LogFollower(session, client, log_writers(session, prefixed(style)), selection)
         await output.show(found, follow=follow)
         expects_all = not follow and tail == _ALL and not selection.is_search
         if expects_all and await anext(replaced_instances(client, source, 1), None) is not None:

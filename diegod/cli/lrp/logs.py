@@ -8,7 +8,7 @@ import typer
 from diegod.cli.lrp.group import app
 from diegod.cli.terminal.errors import NO_ANSWER, NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.log_flags import LogFlags, SearchFlags
-from diegod.cli.terminal.output import labelled, unlabelled
+from diegod.cli.terminal.output import labelled, log_writers, unlabelled
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.logs.containers import FoundLogs, find_logs
@@ -93,7 +93,8 @@ async def print_logs(
     else:
         rows = await _latest_instances(client, lrp, index, previous=previous)
         if len(rows) == 1:
-            with closing(unlabelled(timestamps=timestamps)) as writer:
+            writers = log_writers(session, lambda _: unlabelled(timestamps=timestamps))
+            with closing(writers(instance_ref(rows[0]))) as writer:
                 await read_log(
                     session,
                     client,
@@ -115,7 +116,7 @@ async def print_logs(
             return unlabelled(timestamps=timestamps)
         return labelled(width, timestamps=timestamps)(name)
 
-    reader = LogFollower(session, client, open_writer, selection)
+    reader = LogFollower(session, client, log_writers(session, open_writer), selection)
     await reader.show(found, follow=flags.follow)
     if (failed := reader.incomplete) and not flags.follow:
         count = len(found.current) + len(found.replaced)

@@ -4,7 +4,7 @@ from contextlib import closing
 
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.log_flags import LogFlags, SearchFlags
-from diegod.cli.terminal.output import labelled, unlabelled
+from diegod.cli.terminal.output import labelled, log_writers, unlabelled
 from diegod.cli.terminal.session import Session
 from diegod.client import Client
 from diegod.deploy.logs.follower import LogWriter, read_log
@@ -18,8 +18,8 @@ async def print_task_logs(
 ) -> None:
     selection = search.selection(session.clock.wall(), flags.tail or None)
 
-    async def copy(of: Task, writer: LogWriter, prefix: str) -> None:
-        with closing(writer):
+    async def copy(of: Task, as_text: LogWriter, prefix: str) -> None:
+        with closing(log_writers(session, lambda _: as_text)(name_of(of))) as writer:
             await read_log(
                 session, client, of, selection, writer.write, follow=flags.follow, prefix=prefix
             )

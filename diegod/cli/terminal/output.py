@@ -1,11 +1,18 @@
-"""Copies container logs to stdout and stderr, unchanged or with a label on each line."""
+"""Copies container logs to stdout and stderr: unchanged, with labels, or as records."""
 
 import sys
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
 
 from diegod.cli.terminal.log_lines import LogStyle, PrefixedLines
+from diegod.cli.terminal.render import print_json, print_yaml
+from diegod.cli.terminal.session import Output, Session
+from diegod.models.logs.splitting import LineSplitter
 from diegod.v1.stream_pb2 import LogChunk
+
+if TYPE_CHECKING:
+    from diegod.deploy.logs.follower import LogWriter
 
 
 def write_stream(stream: int, data: bytes) -> None:
@@ -41,6 +48,38 @@ class LabelledLog:
 
     def _print(self, stream: int, data: bytes) -> None:
         write_stream(stream if self.keeps_streams else LogChunk.STDOUT, data)
+
+
+@dataclass(frozen=True)
+class RecordLog:
+    """Prints each line as a record, for `-o json` and `-o yaml`."""
+
+    name: str
+    print_record: Callable[[Mapping[str, Any]], None]
+    _splitter: LineSplitter = field(default_factory=LineSplitter)
+
+    def write(self, chunk: LogChunk) -> None:
+        for line in self._splitter.feed(chunk):
+            self._print(chunk, line)
+        sys.stdout.flush()
+
+    def close(self) -> None:
+        for chunk, line in self._splitter.finish():
+            self._print(chunk, line)
+        sys.stdout.flush()
+
+    def _print(self, chunk: LogChunk, line: bytes) -> None:
+        stream = "stderr" if chunk.stream == LogChunk.STDERR else "stdout"
+        at, text = chunk.at.ToJsonString(), line.decode(errors="replace")
+        self.print_record({"container": self.name, "stream": stream, "at": at, "text": text})
+
+
+def log_writers(
+    session: Session, as_text: Callable[[str], "LogWriter"]
+) -> Callable[[str], "LogWriter"]:
+    """Return the writers for the format that `-o` selects."""
+    printer = {Output.JSON: print_json, Output.YAML: print_yaml}.get(session.output)
+    return as_text if printer is None else lambda name: RecordLog(name, printer)
 
 
 def prefixed(style: LogStyle) -> Callable[[str], LabelledLog]:

@@ -78,6 +78,16 @@ def test_logs_are_merged_by_time(user):
     assert user.run("app", "logs", "--release").out == "migrated\n"
 
 
+def test_each_command_prints_logs_as_json(user):
+    for command in ("app logs --process clock", "logs home-clock", "lrp logs home-clock/0 -t"):
+        records = user.run(*command.split(), "-o", "json").succeeded().records
+        assert [(x["stream"], x["text"]) for x in records] == [("stdout", each) for each in "123"]
+        assert records[0]["container"].endswith("clock/0")
+        assert records[0]["at"] < records[2]["at"]
+    for command in ("app logs --build", "logs home-build-hush"):
+        assert user.run(*command.split(), "-o", "json").succeeded().record["text"] == "built"
+
+
 def test_logs_follow_a_rollout_and_new_process_types_until_removal(dev, user):
     asyncio.run(deploy(dev, "blog", "one", worker="echo $VERSION"))
     with on_a_terminal(user, "app", "logs", "blog", "-f") as (process, _, expect):
