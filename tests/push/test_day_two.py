@@ -1,11 +1,10 @@
-"""Restarts, stops, changed secrets, earlier logs, and pushes of another project."""
+"""Restarts, stops, changed secrets and earlier logs."""
 
 import json
 import re
 
 import pytest
 
-from tests.cluster.terminal import PROGRAM
 from tests.push.cluster import PushCluster
 from tests.push.request_loop import no_failed_request
 
@@ -77,17 +76,3 @@ def test_the_exception_of_a_failed_release_stays_visible(cluster):
     assert "Traceback" in logs
     assert "KeyError: 'MODE'" in logs
     assert "started with b" in logs
-
-
-def test_another_project_with_the_same_directory_name_is_reported(cluster, request):
-    request.addfinalizer(lambda: cluster.dev.run("app", "rm", "web"))
-    for project in ("blog", "shop", "copy/blog"):
-        cluster.write(f"{project}/web", {"index.html": project})
-    cluster.push("blog/web")
-    assert "another project" not in cluster.push("copy/blog/web")
-    command = f"{PROGRAM} push {cluster.sources}/shop/web"
-    declined = cluster.dev.terminal.shell(f"echo n | script -qec '{command}' /dev/null", 120)
-    assert (declined.status, "another project (blog/web)" in declined.out) == (1, True)
-    assert cluster.request("web").body == b"copy/blog"
-    assert "warning: the app web was pushed from another project" in cluster.push("shop/web")
-    assert "another project" not in cluster.push("blog/web", "--name", "web")

@@ -1,7 +1,6 @@
 """`diegod push`: builds a source directory on the cluster and deploys the result."""
 
 import asyncio
-import sys
 from functools import partial
 from pathlib import Path
 from typing import Annotated
@@ -19,7 +18,6 @@ from diegod.cli.apps.config_flags import (
 )
 from diegod.cli.apps.manifest_flags import ManifestFlags
 from diegod.cli.apps.result import print_plan, print_result
-from diegod.cli.terminal.asking import is_agreed
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
@@ -47,7 +45,8 @@ async def push(
         typer.Option(
             "--name",
             metavar="APP",
-            help="Name of the app (default: the name in manifest.yml, or the name of DIR).",
+            help="Name of the app (default: the name in manifest.yml, or the name of DIR). Only "
+            "with --name can a push replace the app of another project.",
         ),
     ] = "",
     domain: WorkDomainOption = None,
@@ -109,7 +108,6 @@ async def push(
         no_cache=no_cache,
         with_release_command=not no_release_command,
         allow_5xx=allow_5xx,
-        confirm=partial(is_agreed, yes=False) if sys.stdin.isatty() else None,
         grant=grant_answer(grant),
     )
     targets = push_targets(session, directory or Path(), name, manifest_flags.options())

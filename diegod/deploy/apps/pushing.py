@@ -2,7 +2,7 @@
 
 import asyncio
 import shutil
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
 
@@ -17,7 +17,7 @@ from diegod.deploy.apps.preflight import check_cells_run_images
 from diegod.deploy.apps.preparation import PreparedPush, prepare_push
 from diegod.deploy.apps.releasing import Deployment
 from diegod.deploy.apps.result import DeployedApp, finish_deployment
-from diegod.deploy.apps.source_identity import other_project, source_ids
+from diegod.deploy.apps.source_identity import SourceIdentity, source_identity
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError
@@ -45,8 +45,6 @@ class PushOptions:
     no_cache: bool = False
     with_release_command: bool = True
     allow_5xx: bool = False
-    #: Asks whether to replace the app of another project. None: only warn.
-    confirm: Callable[[str], bool] | None = None
     grant: GrantConsent | None = None  # whether to add the grant for a builder cell
     commit: GitCommit | None = None  # set by a deployment from Git, whose credential is limited
     manages_roles: bool = True  # False: the database roles exist, and remain
@@ -71,14 +69,18 @@ async def push_app(
     prepared = await prepare(current)
     await client.connection.prepare_transfer()
     await check_cells_run_images(client)
-    ids = await asyncio.to_thread(source_ids, prepared.directory) if prepared.directory else []
-    if current is not None and ids and not target.is_named:
-        _check_same_project(caller, current, ids, options)
+    identity = await asyncio.to_thread(
+        source_identity,
+        prepared.directory or target.directory,
+        current.commit.id if current else "",
+    )
+    _source_ids(target, identity, current)
     if prepared.builder == DOCKERFILE_BUILDER:
         await _provide_builder(caller, client, options, is_new_app=current is None)
     async with locked_app(caller, client, target.name, "push", create=True) as app:
         if (base := app.current or app.lock.draft_release) != current or app.has_waited:
             prepared = await prepare(base)
+        ids = _source_ids(target, identity, base)  # another project may have held the lock
         _check_web_remains(app, prepared.config, options)
         if app.current is None:  # a preview expires even if its push fails
             await _set_expiry(app, options)
@@ -140,19 +142,17 @@ def _check_web_remains(app: LockedApp, config: AppConfig, options: PushOptions) 
         )
 
 
-def _check_same_project(
-    caller: Caller, current: Release, ids: Sequence[str], options: PushOptions
-) -> None:
-    if not (place := other_project(current.source_ids, ids)):
-        return
-    what = f"the app {current.app} was pushed from another project ({place})"
-    fix = "To create a separate app, specify --name"
-    if options.confirm is None:
-        caller.warn(f"warning: {what}. This push gets its routes and variables. {fix}")
-    elif not options.confirm(
-        f"{what[0].upper()}{what[1:]}. Replace it, with its routes and variables?"
-    ):
-        raise DeployError(Reason.FAILED, f"nothing was deployed. {fix}")
+def _source_ids(target: PushTarget, identity: SourceIdentity, base: Release | None) -> list[str]:
+    """Return the ids of the new release. Raise DeployError if the app is another project's."""
+    recorded = base.source_ids if base else []
+    if not target.is_named and (place := identity.other_project(recorded)):
+        raise DeployError(
+            Reason.RESOURCE_EXISTS,
+            f"nothing was deployed, because the app {target.name} was pushed from another project "
+            f"({place}). To create a separate app, choose another name with --name. To replace it, "
+            f"with its routes and variables, specify --name {target.name}",
+        )
+    return identity.merged_with(recorded)
 
 
 async def _build_and_deploy(

@@ -28,7 +28,7 @@ class PushTarget:
     manifest: AppConfig | None = None  # what the manifest specifies for it
     image: str = ""  # an image to run instead of a build
     buildpacks: tuple[str, ...] = ()
-    is_named: bool = True  # False: the name is that of the directory
+    is_named: bool = True  # --name is given, so the push can replace the app of another project
     private_files: tuple[Path, ...] = ()  # those of --manifest and --vars-file
     services: tuple[BindingRequest, ...] = ()
     is_renamed: bool = False  # --name is not the name in the manifest
@@ -55,12 +55,14 @@ def push_targets(
                 Reason.INVALID_REQUEST,
                 f"--name must select one of the applications in {path}: {known}",
             )
-    targets = (
-        _target(caller, each, name, directory if each.path == "." else path.parent / each.path)
-        for each in entries
-    )
+    targets = (_target(caller, each, name, _source_of(each, directory, path)) for each in entries)
     private = tuple(filter(None, (flags.manifest, *flags.vars_file)))
     return [replace(each, private_files=private) for each in targets]
+
+
+def _source_of(entry: "ManifestApp", directory: Path, manifest: Path) -> Path:
+    """An app with an image has no source, so the manifest's directory identifies its project."""
+    return directory if entry.path == "." and not entry.image else manifest.parent / entry.path
 
 
 def _entries(caller: Caller, path: Path, flags: ManifestOptions) -> list["ManifestApp"]:
@@ -94,14 +96,13 @@ def _target(caller: Caller, entry: "ManifestApp", name: str, directory: Path) ->
     is_renamed = name not in ("", entry.name)
     for note in omit_other_bindings(config, name) if is_renamed else ():
         caller.note(f"note: {note}")
-    is_named = bool(name or entry.name)
     return PushTarget(
         chosen,
         directory,
         config,
         entry.image,
         entry.buildpacks,
-        is_named,
+        is_named=bool(name),
         services=entry.services,
         is_renamed=is_renamed,
         is_copy=is_copy,
