@@ -45,10 +45,12 @@ class AppViews:
 
     async def details(self, shown: ShownApp, offered: OfferFilter) -> _Row:
         [row] = await self._rows([shown])
-        rollbacks = {x.number: offered.forms(offers.of_release(x)) for x in shown.releases}
+        default = default_hostname(self._ingress, shown.app.name, shown.app.domain, is_taken=False)
+        rollbacks = offers.rollbacks(shown, default)
         for each in row["deployments"]:
-            each["actions"] = rollbacks.get(each["release"], [])
-        return row | {"actions": offered.forms(offers.of_app(shown))}
+            own = (x for x in rollbacks if x.values["release"] == str(each["release"]))
+            each["actions"] = offered.forms(own)
+        return row | {"actions": offered.forms(offers.of_app(shown, rollbacks[:1]))}
 
     async def settings(self, ref: str, offered: OfferFilter) -> _Row:
         domain, _, name = ref.partition("/")
@@ -72,6 +74,9 @@ class AppViews:
                 git = await or_none(self._client.git.get(app.name, domain=app.domain))
             outdated = await outdated_variables(self._client, shown.current, started, secrets)
         deployments = deployment_rows(shown.releases, (git or GitReply()).connection)
+        for each in deployments if app.other_releases else ():
+            each["has_live_commit"] = False
+            each["state"] = "deployed" if each["state"] == "live" else each["state"]
         return {
             **shown.row(self._ingress, self._now),
             "git": connection_row(git, shown.current.commit.id, self._now) if git else None,

@@ -15,7 +15,7 @@ from diegod.v1.app_pb2 import Release
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import App, DesiredLrp
 from diegod.v1.user_pb2 import User
-from diegod.views.app_summary import AppSummary
+from diegod.views.app_summary import AppSummary, other_releases_text
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -60,6 +60,7 @@ class ShownApp:
             "note": summary.note,
             "expiry": summary.expiry,
             "release": self.app.current_release,
+            "not_live": other_releases_text(self.app),
             "processes": [{"name": k, "lrp": v.process_guid} for k, v in self.processes.items()],
             "databases": self.databases,
             "build": self.app.staging_task_guid,

@@ -224,6 +224,7 @@ class AppConfig(_message.Message):
     BACKEND_FIELD_NUMBER: _builtins.int
     IS_COPY_FIELD_NUMBER: _builtins.int
     OWN_VARIABLES_FIELD_NUMBER: _builtins.int
+    ADOPTED_ROUTES_FIELD_NUMBER: _builtins.int
     release_command: _builtins.str
     """A shell command that runs once before the rollout. Empty: none"""
     no_route: _builtins.bool
@@ -286,6 +287,10 @@ class AppConfig(_message.Message):
     def own_variables(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Of a copy: the variables and secret paths that an operator has set. The manifest does not change them"""
 
+    @_builtins.property
+    def adopted_routes(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Set by the cluster: those of `routes` that `web` had before a release listed them. No later release removes them"""
+
     def __init__(
         self,
         *,
@@ -308,10 +313,11 @@ class AppConfig(_message.Message):
         backend: _builtins.str = ...,
         is_copy: _builtins.bool = ...,
         own_variables: _abc.Iterable[_builtins.str] | None = ...,
+        adopted_routes: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "manifest", b"manifest", "routes", b"routes"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["backend", b"backend", "build", b"build", "database_variables", b"database_variables", "environment_variables", b"environment_variables", "is_copy", b"is_copy", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "own_variables", b"own_variables", "processes", b"processes", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_routes", b"adopted_routes", "backend", b"backend", "build", b"build", "database_variables", b"database_variables", "environment_variables", b"environment_variables", "is_copy", b"is_copy", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "own_variables", b"own_variables", "processes", b"processes", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -3617,6 +3617,26 @@ class App(_message.Message):
 
     DESCRIPTOR: _descriptor.Descriptor
 
+    @_typing.final
+    class OtherReleasesEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.int
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.int = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     NAME_FIELD_NUMBER: _builtins.int
     DOMAIN_FIELD_NUMBER: _builtins.int
     CURRENT_RELEASE_FIELD_NUMBER: _builtins.int
@@ -3635,6 +3655,7 @@ class App(_message.Message):
     ROLLOUT_FIELD_NUMBER: _builtins.int
     UNDONE_RELEASE_FIELD_NUMBER: _builtins.int
     IS_CONNECTED_FIELD_NUMBER: _builtins.int
+    OTHER_RELEASES_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     current_release: _builtins.int
@@ -3677,6 +3698,12 @@ class App(_message.Message):
     def rollout(self) -> Global___AppRollout:
         """The progress of the pending release"""
 
+    @_builtins.property
+    def other_releases(self) -> _containers.ScalarMap[_builtins.str, _builtins.int]:
+        """Only in the replies of Get and List: the LRPs that do not run the current release, by name, with the number of
+        the release that each runs. 0: no release has its image.
+        """
+
     def __init__(
         self,
         *,
@@ -3698,10 +3725,11 @@ class App(_message.Message):
         rollout: Global___AppRollout | None = ...,
         undone_release: _builtins.int = ...,
         is_connected: _builtins.bool = ...,
+        other_releases: _abc.Mapping[_builtins.str, _builtins.int] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "expires_at", b"expires_at", "lock", b"lock", "provenance", b"provenance", "rollout", b"rollout", "unlocked_at", b"unlocked_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "current_release", b"current_release", "domain", b"domain", "expires_at", b"expires_at", "is_connected", b"is_connected", "last_release", b"last_release", "lock", b"lock", "name", b"name", "pending_release", b"pending_release", "provenance", b"provenance", "release_task_guid", b"release_task_guid", "removing", b"removing", "rollout", b"rollout", "source_layer", b"source_layer", "staging_cell_id", b"staging_cell_id", "staging_task_guid", b"staging_task_guid", "undone_release", b"undone_release", "unlocked_at", b"unlocked_at"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "current_release", b"current_release", "domain", b"domain", "expires_at", b"expires_at", "is_connected", b"is_connected", "last_release", b"last_release", "lock", b"lock", "name", b"name", "other_releases", b"other_releases", "pending_release", b"pending_release", "provenance", b"provenance", "release_task_guid", b"release_task_guid", "removing", b"removing", "rollout", b"rollout", "source_layer", b"source_layer", "staging_cell_id", b"staging_cell_id", "staging_task_guid", b"staging_task_guid", "undone_release", b"undone_release", "unlocked_at", b"unlocked_at"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -6,6 +6,7 @@ from typing import Any
 
 from diegod.deploy.apps.urls import route_urls
 from diegod.models.lifecycle.apps import is_locked
+from diegod.models.network.workload_names import name_of
 from diegod.models.quantities import age
 from diegod.models.timestamps import seconds
 from diegod.specs.json_form import json_form
@@ -27,7 +28,10 @@ class AppSummary:
 
     @property
     def release(self) -> str:
-        return str(self.app.current_release or "")
+        """The release that the processes run, or a list if they differ."""
+        current, others = self.app.current_release, self.app.other_releases
+        numbers = {others.get(name_of(lrp), current) for lrp in self.processes.values()}
+        return ", ".join(str(each) for each in sorted(numbers or [current]) if each)
 
     @property
     def expiry(self) -> str:
@@ -45,6 +49,8 @@ class AppSummary:
             return f"{app.lock.purpose or 'deployment'} in progress, by {app.lock.by}"
         if app.pending_release:
             return f"the deployment of release {app.pending_release} was interrupted"
+        if app.other_releases:
+            return other_releases_text(app)
         if (
             app.current_release
             and self.processes
@@ -58,3 +64,15 @@ class AppSummary:
     def form(self) -> dict[str, Any]:
         lrps = {name: json_form(lrp) for name, lrp in self.processes.items()}
         return {**json_form(self.app), "urls": self.urls, "processes": lrps}
+
+
+def other_releases_text(app: App) -> str:
+    """Describe the LRPs that do not run the current release, or return ""."""
+    parts = ", ".join(
+        f"{name} runs {f'release {number}' if number else 'another image'}"
+        for name, number in sorted(app.other_releases.items())
+    )
+    return parts and (
+        f"release {app.current_release} is not live, because {parts}. Run diegod app restart or "
+        "diegod app rollback"
+    )

@@ -24,6 +24,7 @@ from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.git.branches import find_branch
 from diegod.specs.json_form import json_form
 from diegod.v1.git_pb2 import GitReply, GitRequest
+from diegod.views.app_summary import other_releases_text
 from diegod.views.git import deployment_view, live_deployment
 
 if TYPE_CHECKING:
@@ -137,5 +138,7 @@ async def deployments(session: Session, name: AppArgument = "") -> None:
     if why := reply.obstacle or reply.poll_error:
         session.warn(f"warning: new commits are not deployed: {why}")
     branch = reply.connection.branch
-    live = live_deployment(branch, found.current_release)
+    if mixed := other_releases_text(found.app):
+        session.warn(f"warning: {mixed}")
+    live = None if mixed else live_deployment(branch, found.current_release)
     print_rows(session, deployment_view(session.clock.wall(), live), branch.deployments)

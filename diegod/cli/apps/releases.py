@@ -8,6 +8,7 @@ from diegod.deploy.apps.naming import app_name
 from diegod.deploy.lookup.apps import find_app
 from diegod.specs.json_form import json_form
 from diegod.v1.app_pb2 import Release
+from diegod.views.app_summary import other_releases_text
 from diegod.views.records import since
 from diegod.views.tables import Column, RecordView
 
@@ -26,6 +27,8 @@ async def releases(session: Session, name: AppArgument = "") -> None:
     async with session.client() as client:
         found = (await find_app(client, app_name(name))).app
         rows = await client.apps.releases(found.name, domain=found.domain)
+    if why := other_releases_text(found):
+        session.warn(f"warning: {why}")
     print_rows(session, _view(session.clock.wall()), rows)
 
 

@@ -55,7 +55,7 @@ async def show(session: Session, name: AppArgument = "") -> None:
         print(found.app.name)
     elif session.output in (Output.JSON, Output.YAML):
         form = summary.form() | {
-            "release": json_form(found.current_release) if summary.release else None,
+            "release": json_form(found.current_release) if row.current_release else None,
             "instances": [json_form(each) for each in instances],
             "tasks": [json_form(each) for each in found.tasks],
             "schedules": [json_form(each) for each in found.schedules],
@@ -101,10 +101,12 @@ def _fields(
         fix = f"diegod app restart {found.app.name} -d {found.app.domain}"
         yield "pending restart", f"instances have an old value of {', '.join(outdated)}. Run {fix}"
     yield from (("url", url) for url in summary.urls)
-    if summary.release:
+    if found.app.other_releases:
+        yield "release", summary.release
+    elif summary.release:
         yield "release", f"{summary.release}  {release.description}".rstrip()
         yield "released", f"{records.since(release.created_at, summary.now)} ago, by {release.by}"
-    yield "image", release.image
+    yield "image", "" if found.app.other_releases else release.image
     yield "backend", chosen_backend(release.config.backend)
     yield "builder", release.builder
     yield "release command", config.release_command

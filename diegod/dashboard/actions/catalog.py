@@ -56,7 +56,8 @@ async def _scale_app(call: ActionCall) -> None:
 
 
 async def _roll_back_app(call: ActionCall) -> None:
-    await roll_back(call.caller, call.client, call.name, int(call.values["release"]))
+    number, current = int(call.values["release"]), int(call.values["current"])
+    await roll_back(call.caller, call.client, call.name, number, from_number=current)
 
 
 async def _lrp(call: ActionCall) -> DesiredLrp:
@@ -205,7 +206,7 @@ _IN_DOMAIN = {
     "app/rollback": DashboardAction(
         "Roll back to release {release}", "app rollback {name} --to {release}", _roll_back_app,
         "Its image and variables are deployed as a new release. Migrations are not undone.",
-        given=("release",),
+        given=("release", "current"),
     ),
     "lrp/restart": DashboardAction(
         "Restart", "lrp restart {name}", _roll(ControlLrpRequest.RESTART), _RESTART

@@ -10,28 +10,35 @@ from diegod.dashboard.apps import ShownApp
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.summary import DatabaseState, DatabaseSummary
 from diegod.engines.builtin import DEFAULT_ENGINE
+from diegod.specs.apps.procfile import WEB
+from diegod.specs.apps.rollback import restored_config, rollback_effects
 from diegod.v1.app_pb2 import Release
 from diegod.v1.database_pb2 import DatabaseOperation
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import Cell, DesiredLrp, Rollout, Task, TaskSchedule
 
 
-def of_app(shown: ShownApp) -> Iterator[ActionRequest]:
+def of_app(shown: ShownApp, rollback: Iterable[ActionRequest]) -> Iterator[ActionRequest]:
     if shown.app.is_connected and not shown.app.removing:
         yield ActionRequest("app/deploy", shown.app.name, shown.app.domain)
     if shown.app.removing or not shown.app.current_release:
         return
-    yield from [offer for each in shown.releases for offer in of_release(each)][:1]
+    yield from rollback
     yield from _controls("app", shown.app.name, shown.app.domain, shown.processes.values())
     for process, lrp in shown.processes.items():
         values = {"process": process, "instances": str(lrp.instances)}
         yield ActionRequest("app/scale", shown.app.name, shown.app.domain, values)
 
 
-def of_release(release: Release) -> Iterator[ActionRequest]:
-    if release.state == Release.SUPERSEDED:
-        values = {"release": str(release.number)}
-        yield ActionRequest("app/rollback", release.app, release.domain, values)
+def rollbacks(shown: ShownApp, default_hostname: str) -> list[ActionRequest]:
+    """Return a rollback to each earlier release, newest first. Each names what it changes."""
+    current, served, offers = shown.current, shown.processes.get(WEB, DesiredLrp()).routes, []
+    for each in (x for x in shown.releases if x.state == Release.SUPERSEDED):
+        restored = restored_config(each, current.config, served, default_hostname)
+        effects = [*rollback_effects(each.config, current.config, restored)]
+        values = {"release": str(each.number), "current": str(current.number)}
+        offers.append(ActionRequest("app/rollback", each.app, each.domain, values, effects=effects))
+    return offers
 
 
 def of_new_database(domain: str, engines: Mapping[str, str]) -> Iterator[ActionRequest]:

@@ -1,7 +1,7 @@
 """An action with its record and its values, and the form that a page shows for it. Pure."""
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, tzinfo
 from typing import Any
@@ -22,6 +22,7 @@ class ActionRequest:
     values: Mapping[str, str] = field(default_factory=dict, repr=False)
     choices: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # by input
     time_zone: tzinfo = UTC  # the browser's
+    effects: Sequence[str] = ()  # in an offer: sentences that the confirmation adds to the warning
 
     @property
     def action(self) -> DashboardAction:
@@ -72,7 +73,7 @@ class OfferFilter:
             "domain": offer.domain,
             "values": offer.values,
             "title": offer.text(action.title),
-            "warning": offer.text(action.warning),
+            "warning": offer.text(action.warning) + "".join(f" {each}." for each in offer.effects),
             "command": without_inputs.command(self.own_domain, self.context),
             "inputs": [
                 asdict(each) | {"name": k, "choices": [*offer.choices.get(k, each.choices).items()]}

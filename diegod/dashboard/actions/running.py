@@ -25,7 +25,7 @@ _RUNNING_MAX = 20
 _DIGITS_MAX = 9
 _MINUTES_PER_DAY = 24 * 60
 #: The values of offers that are numbers.
-_GIVEN = {each: ActionInput(each, "number") for each in ("release", "version")}
+_GIVEN = {each: ActionInput(each, "number") for each in ("release", "current", "version")}
 
 _log = structlog.get_logger("dashboard")
 

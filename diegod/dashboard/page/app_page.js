@@ -25,7 +25,7 @@ function overviewTab(key) {
   const charts = polled("view/charts", CHARTS_MS);
   const summary = fieldList((app) => [
     ["live", app.live && [commitSpan(app.live.commit), app.live.commit.subject || app.live.description, { ...ago(app.live.created), look: "faint" }]],
-    ["release", app.release ? String(app.release) : ""],
+    ["release", app.release && !app.not_live ? String(app.release) : ""],
     ["databases", app.databases.map((name) => linkTo("database", `${app.domain}/${name}`, name))],
     ["domain", app.domain],
     ["expires", app.expiry],

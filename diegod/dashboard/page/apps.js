@@ -22,6 +22,7 @@ const isDeploying = (app) => app.last?.state === "running";
 export function problemOf(app) {
   const build = all("task").get(app.build);
   if (isDeploying(app)) return null;
+  if (app.not_live) return ["release not live", app.not_live, "deployments"];
   if (app.git?.needs_key) return ["needs its deploy key", "Add the deploy key to the repository", "settings"];
   if (app.git?.fields.problem) return ["cannot deploy", app.git.fields.problem, "settings"];
   if (app.git?.failure) return ["deployment failed", app.git.failure, "deployments"];

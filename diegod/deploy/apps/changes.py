@@ -10,6 +10,7 @@ from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.apps.releasing import Deployment, copy_of
 from diegod.deploy.apps.result import DeployedApp, finish_deployment
 from diegod.deploy.apps.rollout import store_lrp, wait_for_lrps
+from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.errors import DeployError
@@ -19,15 +20,10 @@ from diegod.models.errors import Reason
 from diegod.models.lifecycle.autoscaling import policy_text
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.field_rules import shortened
-from diegod.specs.apps.bindings import add_framework_variables, retain_bindings
-from diegod.specs.apps.config import (
-    changed_variables,
-    merge_environment,
-    retain_instances,
-    unset_variables,
-)
+from diegod.specs.apps.bindings import add_framework_variables
+from diegod.specs.apps.config import changed_variables, merge_environment, unset_variables
 from diegod.specs.apps.copy_values import record_own_variables
-from diegod.specs.apps.retained import retain_settings
+from diegod.specs.apps.rollback import restored_config, rollback_effects, route_names
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp
@@ -36,13 +32,19 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 
-async def roll_back(caller: Caller, client: "Client", name: str, number: int | None) -> DeployedApp:
+async def roll_back(
+    caller: Caller, client: "Client", name: str, number: int | None, *, from_number: int = 0
+) -> DeployedApp:
     """Deploy an earlier release again. The default is the one that served last.
 
     The release of a lost client counts as the newest one, because its user has not seen it fail.
+    `from_number`: the release that was current when the user confirmed the rollback's effects.
     """
     async with locked_app(caller, client, name, "app rollback", undo=True) as locked:
         current = locked.require_release()
+        if from_number not in (0, current.number):
+            why = f"{name} has changed, and is now at release {current.number}"
+            raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. Check it, and try again")
         releases = await client.apps.releases(name, domain=locked.domain)
         undone = next((each for each in releases if each.number == locked.undone_release), None)
         if undone is not None and not undone.rollback_of and number is None:
@@ -52,19 +54,35 @@ async def roll_back(caller: Caller, client: "Client", name: str, number: int | N
             await wait_for_lrps(locked, list((await locked.lrps()).values()))
             return await finish_deployment(locked)
         target = _target(locked, releases, number)
-        release = copy_of(target, f"rollback to {target.number}")
-        release.rollback_of = target.number
-        retain_instances(release.config, current.config)
-        retain_settings(release.config, current.config)
-        retain_bindings(release.config, current.config, name)
         locked.step(f"Restoring release {target.number} ({target.description})")
-        if changed := changed_variables(current.config, release.config):
-            locked.detail(f"This also changes {', '.join(changed)}")
-        if retained := ", ".join(changed_variables(target.config, release.config)):
-            locked.detail(f"This does not restore {retained}. Change bindings with diegod db bind")
-        deployment = Deployment(locked, release, current.config)
+        deployment = await _rollback(locked, target, current.config)
+        for line in rollback_effects(target.config, current.config, deployment.release.config):
+            locked.detail(line)
         await deployment.deploy(with_release_command=False, allow_5xx=True)
         return await finish_deployment(locked)
+
+
+async def _rollback(locked: LockedApp, target: Release, current: AppConfig) -> Deployment:
+    """Return the deployment of a rollback.
+
+    An earlier route that cannot return does not stop it. Another app can have that route by now, or
+    the route can lack the protection of a path.
+    """
+    release = copy_of(target, f"rollback to {target.number}")
+    release.rollback_of = target.number
+    served = (await locked.lrps()).get(locked.name, DesiredLrp()).routes
+    ingress = await app_ingress(locked.client, locked.name, locked.domain)
+    release.config.CopyFrom(restored_config(target, current, served, ingress.default_hostname))
+    deployment = Deployment(locked, release, current)
+    if served.ByteSize() and (added := route_names(release.config.routes, without=current.routes)):
+        try:
+            await deployment.check(with_release_command=False)
+        except DeployError as error:
+            release.config.routes.CopyFrom(current.routes)
+            await deployment.check(with_release_command=False)
+            locked.caller.warn(f"warning: the route {added} is not restored")
+            locked.detail(f"With that route, the rollback would fail: {error.message}")
+    return deployment
 
 
 async def change_variables(

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.locking import locked_app
+from diegod.deploy.apps.releasing import Deployment
 from diegod.deploy.apps.result import report_start_page
 from diegod.deploy.apps.rollout import control_lrp, wait_for_lrps
 from diegod.deploy.caller import Caller
@@ -25,6 +26,7 @@ async def restart_app(caller: Caller, client: "Client", name: str, process: str 
     async with locked_app(caller, client, name, "app restart") as app:
         if lrps := [lrp for lrp in await _selected(app, process) if not lrp.stopped]:
             app.step(f"Restarting release {app.require_release().number} of {name}")
+            await _return_to_release(app)
             restarted = [await control_lrp(app, lrp, ControlLrpRequest.RESTART) for lrp in lrps]
             await wait_for_lrps(app, restarted)
             await report_start_page(app, restarted[0])
@@ -47,6 +49,8 @@ async def start_app(caller: Caller, client: "Client", name: str, process: str = 
     async with locked_app(caller, client, name, "app start", serves=False) as app:
         lrps, release = await _selected(app, process), app.require_release()
         app.step(f"Starting release {release.number} of {name}")
+        if await _return_to_release(app):
+            lrps = await _selected(app, process)
         names = {each.name for each in release.config.secrets}
         secrets = await client.secrets.list(domain=app.domain) if names else []
         changed_at = max((seconds(x.since) for x in secrets if x.name in names), default=0.0)
@@ -57,8 +61,23 @@ async def start_app(caller: Caller, client: "Client", name: str, process: str = 
             if lrp.stopped and changed_at > seconds(lrp.rollout.began_at):
                 row = await control_lrp(app, lrp, ControlLrpRequest.RESTART)
             started.append(row)
-        await wait_for_lrps(app, started)
+        try:
+            await wait_for_lrps(app, started)
+        except DeployError as error:
+            if error.reason is not Reason.FAILED or release.number == 1:
+                raise
+            fix = f"To restore the previous release: {app.command('rollback')}"
+            why = f"{error.message.removesuffix('.')}. {fix}"
+            raise DeployError(error.reason, why, error.details) from None
         await report_start_page(app, next(iter(started), None))
+
+
+async def _return_to_release(app: LockedApp) -> bool:
+    """Roll the current release out again if a process type runs another one."""
+    if is_needed := bool((await find_app(app.client, app.name)).app.other_releases):
+        await Deployment(app, app.require_release(), app.config).roll_out()
+        app.is_changing = False
+    return is_needed
 
 
 async def _selected(app: LockedApp, process: str) -> list[DesiredLrp]:

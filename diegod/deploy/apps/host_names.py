@@ -56,6 +56,7 @@ async def remove_host_name(caller: Caller, client: "Client", name: str, text: st
         release, before = copy_of(current, f"remove {host}"), deepcopy(current.config)
         remove_where(release.config.routes.http, lambda each: each.hostname == host)
         before.routes.http.extend(own)
+        remove_where(before.adopted_routes, lambda claim: claim.startswith(f"{host}/"))
         app.step(f"Removing {host} from {name}")
         if release.config.routes == current.config.routes:
             return await _store(app, web, before, release.config)

@@ -24,7 +24,8 @@ from diegod.models.network.workload_names import name_of
 from diegod.models.validation.release_rules import config_problems
 from diegod.specs.apps.bindings import app_bindings
 from diegod.specs.apps.config import AppConfigError
-from diegod.specs.apps.definitions import has_own_image, lrp_definitions, release_task, runs_release
+from diegod.specs.apps.definitions import has_own_image, lrp_definitions, release_task
+from diegod.specs.apps.live_release import runs_release
 from diegod.specs.apps.process_checks import has_default_checks, start_page_request
 from diegod.specs.apps.retained import has_app_settings
 from diegod.v1.app_pb2 import AppConfig, Release

@@ -13,7 +13,7 @@ from diegod.models.definitions.backend_choice import chosen_backend
 from diegod.models.definitions.repeated_fields import put_by_key, remove_where
 from diegod.models.lifecycle.apps import lrp_name
 from diegod.models.validation.defaults import fill_defaults
-from diegod.specs.apps.config import changed_variables, known_process, process_of
+from diegod.specs.apps.config import known_process, process_of
 from diegod.specs.apps.declared_settings import mount_path
 from diegod.specs.apps.memory import APP_MEMORY_MB, AppMemory, has_reduced_reservation, set_memory
 from diegod.specs.apps.process_checks import check_definition, checks_port
@@ -111,20 +111,6 @@ def lrp_definitions(
         fill_defaults(definition)
         definitions[process.type] = definition
     return definitions
-
-
-def runs_release(definition: LrpDefinition, release: Release) -> bool:
-    """Whether an LRP has the release's image, variables and secrets."""
-    differences = changed_variables(
-        AppConfig(
-            environment_variables=definition.environment_variables, secrets=definition.secrets
-        ),
-        AppConfig(
-            environment_variables=release.config.environment_variables,
-            secrets=release.config.secrets,
-        ),
-    )
-    return definition.rootfs == release.image and set(differences) <= {"PORT"}
 
 
 def release_task(

@@ -66,6 +66,12 @@ def record_removals(
     del config.removed_routes[limits.ROUTES_MAX :]
 
 
+def record_adopted_routes(config: AppConfig, current: AppConfig, served: Routes) -> None:
+    """Record the routes that an operator has added, and that the manifest or a flag lists too."""
+    of_operators = {*claims(served)} - ({*claims(current.routes)} - {*current.adopted_routes})
+    config.adopted_routes[:] = [each for each in claims(config.routes) if each in of_operators]
+
+
 def _removed_processes(
     app: str, config: AppConfig, current: AppConfig, lrps: Mapping[str, LrpDefinition]
 ) -> list[RemovedProcess]:

@@ -40,7 +40,7 @@ def web_routes(
     Raise AppConfigError if they would serve a protected app without its protection.
     """
     stored = Routes() if config.no_route and not previous.no_route else present.definition.routes
-    removed = set(claims(previous.routes)) - set(claims(config.routes))
+    removed = {*claims(previous.routes)} - {*claims(config.routes), *previous.adopted_routes}
     routes = {_claim(each): each for each in _each(stored) if _claim(each) not in removed}
     for route in _each(config.routes):
         routes.setdefault(_claim(route), route)

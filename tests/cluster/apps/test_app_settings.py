@@ -53,7 +53,10 @@ def test_an_apps_worker_and_schedule_share_its_volume_across_releases(app):
     app.run("task", "dispatch", "site-tick", "--wait").succeeded()
     assert last_tick() == "one!"
     hung = ("site", "tick", "--cron", "@yearly", "--timeout", "200ms", "--", "sleep 1000000")
-    assert '"timeout_ms": 200' in app.run("app", "schedule", *hung).succeeded().out
+    stored = app.run("app", "schedule", *hung).succeeded()
+    assert (stored.out, len(stored.err.splitlines())) == ("", 1)
+    assert len(app.run("app", "schedule", "site", "tick").out.splitlines()) == 2
+    assert '"timeout_ms": 200' in app.run("app", "schedule", "site", "tick", "-o", "json").out
     assert app.run("task", "dispatch", "site-tick", "--wait").status == 1
 
     for verb, is_paused in (("stop", True), ("start", False)):
@@ -113,6 +116,61 @@ def test_an_added_host_name_is_protected_and_survives_a_manifest_and_a_rollback(
     app.run("app", "env", "site", "A=b").succeeded()
     assert routes() == {"b.localhost/": False, "b.localhost/admin": True}
     assert app.cluster.request("b.localhost").strip() == "one"
+
+
+def test_a_rollback_retains_a_host_name_that_has_entered_the_manifest(app):
+    def push(host):
+        entry = {"name": "site", "routes": [{"route": host}]}
+        app.write("manifest.yml", json.dumps({"applications": [entry]}))
+        app.push().succeeded()
+
+    push("old.localhost")
+    app.run("app", "route", "site", "new.localhost").succeeded()
+    app.run("app", "route", "site", "old.localhost", "--rm").succeeded()
+    app.set_version("two")
+    push("new.localhost")
+    app.run("app", "rollback", "site").succeeded()
+    assert app.cluster.request("new.localhost") == "one"
+
+
+def test_all_processes_run_the_release_that_is_shown(app):
+    def shown():
+        return app.run("app", "ls").out.splitlines()[1]
+
+    app.write("Procfile", "web: ./serve\nworker: sleep 1000")
+    app.push().succeeded()
+    app.run("app", "stop", "site").succeeded()
+    app.write("Procfile", "web: exit 1\nworker: sleep 1000")
+    app.set_version("two")
+    app.push().succeeded()
+    failed = app.run("app", "start", "site")
+    assert (failed.status, "diegod app rollback site" in failed.err) == (1, True)
+    assert len({each["needs"]["rootfs"] for each in app.lrps().values()}) == 1
+    app.run("app", "rollback", "site").succeeded()
+    assert (app.response(), read(app, "site-worker", "built")) == ("one", ["one"])
+
+    app.write("Procfile", "web: ./serve\nworker: sleep 1000")
+    app.push().succeeded()
+    app.run("lrp", "rollback", "site").succeeded()
+    assert (" 3, 4 " in shown(), "site runs release 3" in shown()) == (True, True)
+    app.run("app", "restart", "site").succeeded()
+    assert (app.response(), shown().split()[2:4]) == ("two", ["4", "web"])
+
+
+def test_a_push_replaces_the_app_of_another_project_only_with_its_name(app, tmp_path):
+    (tmp_path / "blog").mkdir()
+    other = PushedApp(app.cluster, tmp_path / "blog/site")
+    other.set_version("blog")
+    app.push().succeeded()
+    for manifest in ("", "applications: [{name: site}]"):
+        if manifest:
+            other.write("manifest.yml", manifest)
+        rejected = other.push()
+        assert (rejected.status, "--name site" in rejected.err) == (4, True)
+    assert (app.response(), app.release_states()) == ("one", ["CURRENT"])
+    other.push("--name", "site").succeeded()
+    other.push().succeeded()
+    assert (app.push().status, app.response()) == (4, "blog")
 
 
 def test_a_volume_survives_a_rollback_and_is_not_shared_by_accident(app):

@@ -2,6 +2,7 @@
 
 The invariants: the brain finishes each release, a release with a broken or a missing process type
 never becomes current, and all containers and a scheduled task finally use the current release.
+A broken release of a stopped app does become current, and then no LRP returns to an earlier one.
 """
 
 import asyncio
@@ -11,7 +12,7 @@ from diegod.client.apps import Apps
 from diegod.models.errors import DomainError
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
-from diegod.v1.lrp_pb2 import DesireLrpRequest
+from diegod.v1.lrp_pb2 import ControlLrpRequest, DesireLrpRequest
 from diegod.v1.record_pb2 import App
 from diegod.world.ids import SeededIds
 from tests.sim.nemesis import Nemesis, Weather
@@ -21,6 +22,7 @@ from tests.sim.topology import CellPlan
 _FAULTS = ("delay", "reset", "isolate", "crash leader", "crash after commit")
 _WEATHER = Weather(dict.fromkeys(_FAULTS, 1), pause_s=(8.0, 16.0))
 _FAULTS_END_S = 120.0
+_WHILE_STOPPED = "stopped"
 #: The process types of a release, the number that its client stores, and the one that is broken.
 _PLANS = (
     (("web", "worker"), 0, ""),
@@ -76,6 +78,28 @@ class LostClients:
         if not await self.ring.until(self._runs_current_release, 120, 0.5):
             self.ring.complain(f"after {label}, the containers are {self._containers()}")
 
+    async def deploy_while_stopped(self):
+        client = self.ring.client(_WHILE_STOPPED, self.ring.people)
+        apps = Apps(client, SeededIds(_WHILE_STOPPED), 6.0)
+
+        async def control(verb):
+            for guid in ("shop", "shop-worker"):
+                request = ControlLrpRequest(process_guid=guid, verb=verb)
+                await client.call("diegod.v1.LrpService/Control", request)
+
+        async def run():
+            await control(ControlLrpRequest.STOP)
+            async with apps.locked("shop") as lock:
+                await self._store(client, lock, _WHILE_STOPPED, (("web", "worker"), 2, "web"))
+                await lock.finish_release(lock.app.last_release)
+            await control(ControlLrpRequest.START)
+
+        await self.deploy("last", (("web", "worker"), 2, ""))
+        await self.ring.clients[_WHILE_STOPPED].spawn(run())
+        await asyncio.sleep(30.0)
+        if self._containers() != [f"worker={_WHILE_STOPPED}"]:
+            self.ring.complain(f"after a start, the containers are {self._containers()}")
+
     async def _store(self, client, lock, label, plan):
         types, count, broken = plan
         config = AppConfig(environment_variables={"LABEL": label})
@@ -84,7 +108,7 @@ class LostClients:
             config.processes.add(type=name)
         release = Release(image="preloaded:busybox", config=config, description=label)
         release = await lock.add_release(release, replace_settings=True)
-        if count == len(types) and not broken:
+        if count == len(types) and (not broken or label == _WHILE_STOPPED):
             self.types[release.number] = types
         for name in types[:count]:
             guid = "shop" if name == "web" else f"shop-{name}"
@@ -119,4 +143,5 @@ async def releases_of_lost_clients(ring):
             await story.deploy(f"client{number}", plan)
 
     await asyncio.gather(Nemesis(ring).strike_until(_FAULTS_END_S, _WEATHER), deploy_all())
+    await story.deploy_while_stopped()
     return 0.0

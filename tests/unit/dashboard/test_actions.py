@@ -1,6 +1,7 @@
 """The actions of the local dashboard: who can request one, and which ones a page offers."""
 
 import json
+import re
 import shlex
 from itertools import groupby
 
@@ -168,3 +169,20 @@ async def test_an_app_can_be_rolled_back_only_to_a_release_that_has_served(site)
     assert app["actions"][0]["command"] == "diegod --context prod app rollback shop --to 1"
     assert app["note"] == "release 3 failed"
     assert "s3cr3t" not in json.dumps(app)
+
+
+async def test_a_rollback_names_the_variables_that_it_removes_before_the_confirmation(site):
+    add_app(site)
+    releases = site.cluster.calls["AppService/ListReleases"].releases
+    releases[1].config.secrets.add(name="app_shop", key="KEY", environment_variable="STRIPE_KEY")
+    [app] = (await site.view("apps/default/shop"))["apps"]
+    assert app["actions"][0]["values"] == {"release": "1", "current": "2"}
+    assert re.search(r"This removes [A-Z_, ]*STRIPE_KEY", app["actions"][0]["warning"])
+
+
+async def test_no_release_is_live_while_a_process_runs_another_one(site):
+    add_app(site)
+    assert (await site.view("apps/default/shop"))["apps"][0]["live"]["release"] == 2
+    site.cluster.calls["AppService/List"].apps[0].other_releases["shop"] = 1
+    [app] = (await site.view("apps/default/shop"))["apps"]
+    assert (app["live"], "shop runs release 1" in app["not_live"]) == (None, True)

@@ -39,13 +39,16 @@ from diegod.raftbbs.core.tasks.rows import shortened
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
+from diegod.specs.apps.live_release import release_number, runs_release
 from diegod.specs.apps.retained import (
     has_app_settings,
     needs_app_settings,
+    record_adopted_routes,
     record_removals,
     retain_settings,
 )
 from diegod.v1 import app_pb2 as api
+from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import App
 
 _SERVICE = "diegod.v1.AppService"
@@ -126,6 +129,7 @@ class AppService:
             source_ids=given.source_ids,
         )
         release.config.ClearField("removed_processes")
+        release.config.ClearField("adopted_routes")
         if has_app_settings(release.config):
             self._require_app_settings()
         if self._handle.has_format(FORMAT_6):
@@ -182,7 +186,7 @@ class AppService:
             app = _existing(state, request.domain, request.name)
             tasks = [task async for task in unhurried(records.tasks_of(state, app))]
             reply = api.GetAppReply(
-                app=app,
+                app=_with_other_releases(state, app),
                 current_release=records.release_of(state, app, app.current_release),
                 revision=state.counters().revision,
                 tasks=nlargest(_RECENT_TASKS, tasks, key=lambda task: nanoseconds(task.created_at)),
@@ -208,7 +212,7 @@ class AppService:
                     reply.page_token = key
                     break
                 if key >= request.page_token:
-                    reply.apps.append(app)
+                    reply.apps.append(_with_other_releases(state, app))
             return reply
 
     async def list_releases(
@@ -259,6 +263,20 @@ def _inherit(state: StateView, app: App, config: api.AppConfig, *, replace: bool
     lrps = (each for each in records.lrps_of(state, app) if not each.removing)
     definitions = {name_of(each): latest_definition(state, each) for each in lrps}
     record_removals(app.name, config, current.config, definitions)
+    record_adopted_routes(config, current.config, definitions.get(app.name, LrpDefinition()).routes)
+
+
+def _with_other_releases(state: StateView, app: App) -> App:
+    """Add the LRPs that do not run the current release, such as one whose canaries have failed."""
+    current = records.release_of(state, app, app.current_release)
+    if current is None or app.pending_release:
+        return app
+    for lrp in (each for each in records.lrps_of(state, app) if not each.removing):
+        if not runs_release(definition := latest_definition(state, lrp), current):
+            number = release_number(definition, current, records.releases_of(state, app))
+            if number != current.number:
+                app.other_releases[name_of(lrp)] = number
+    return app
 
 
 def _reject(problems: Iterable[Problem]) -> None:

@@ -15,9 +15,10 @@ from diegod.models.lifecycle import rollout_lifecycle
 from diegod.models.replication.mounts import combination_problem
 from diegod.models.timestamps import set_stamp, stamp
 from diegod.models.validation.defaults import value_of
+from diegod.raftbbs.core.apps.records import find_app
 from diegod.raftbbs.core.apps.schedules import pause_changes
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, RowChange, Unchanged, changed
-from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_8
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.lrps import routes, versions, waiting
 from diegod.raftbbs.core.lrps.desired import being_removed, unexpected
@@ -75,7 +76,15 @@ def _set_stopped(asked: _ControlRequest, stopped: bool) -> Decision:
     desired.scaled_revision = asked.context.revision
     if not stopped and desired.rollout.state != Rollout.DONE:  # the rollout's deadline restarts
         desired.rollout.began_at.CopyFrom(stamp(asked.context.at_ns))
+        if asked.view.cluster_format() >= FORMAT_8 and _has_finished_release(asked.view, desired):
+            # An automatic rollback would leave the app's other LRPs on the new release.
+            versions.begin_rollout(desired, desired.definition_revision, asked.context)
     return Changed((*pause_changes(asked.view, desired, asked.context), *changed(desired).changes))
+
+
+def _has_finished_release(view: View, desired: DesiredLrp) -> bool:
+    app = find_app(view, desired.domain, desired.app) if desired.app else None
+    return app is not None and bool(app.current_release) and not app.pending_release
 
 
 def _restart(asked: _ControlRequest) -> Decision:

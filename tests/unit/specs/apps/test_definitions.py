@@ -6,7 +6,8 @@ import pytest
 
 from diegod.models.definitions.field_formats import newer_fields
 from diegod.models.validation import admission
-from diegod.specs.apps.definitions import lrp_definitions, release_task, runs_release
+from diegod.specs.apps.definitions import lrp_definitions, release_task
+from diegod.specs.apps.live_release import runs_release
 from diegod.specs.apps.memory import default_memory
 from diegod.specs.apps.web_routes import AppIngress
 from diegod.v1.app_pb2 import Release

@@ -1,0 +1,59 @@
+"""Decides what a rollback restores and what it retains, and describes that. Pure."""
+
+from collections.abc import Iterator
+from copy import deepcopy
+
+from diegod.models.network.route_options import same_route
+from diegod.models.network.routes import claims, http_claim
+from diegod.specs.apps.bindings import retain_bindings
+from diegod.specs.apps.config import changed_variables, retain_instances, variable_values
+from diegod.specs.apps.retained import retain_settings
+from diegod.v1.app_pb2 import AppConfig, Release
+from diegod.v1.definition_pb2 import Routes
+
+
+def restored_config(
+    target: Release, current: AppConfig, served: Routes, default_hostname: str
+) -> AppConfig:
+    """Return the configuration of a rollback to `target`. `served`: the routes of `web`.
+
+    It adds the target's routes and removes none, because DNS records can point at them. Only a
+    target without public routes closes the app again, unless an operator has added a route.
+    """
+    config = deepcopy(target.config)
+    retain_instances(config, current)
+    retain_settings(config, current)
+    retain_bindings(config, current, target.app)
+    declared = {*claims(current.manifest.routes)} - {*current.adopted_routes}
+    of_operators = {*claims(served)} - declared - {http_claim(default_hostname, "")}
+    config.no_route &= current.no_route or not of_operators
+    if current.no_route or not config.no_route:
+        ports = {each.external_port for each in config.routes.tcp}
+        http = [each for each in current.routes.http if same_route(each, config.routes) is None]
+        tcp = [each for each in current.routes.tcp if each.external_port not in ports]
+        if http or tcp:
+            config.routes.MergeFrom(Routes(http=http, tcp=tcp))
+    return config
+
+
+def rollback_effects(target: AppConfig, current: AppConfig, restored: AppConfig) -> Iterator[str]:
+    """Yield a sentence for each effect that a user may not expect. None has a value."""
+    remaining = {*variable_values(restored), *variable_values(restored.build)}
+    changed = changed_variables(current, restored)
+    if removed := [each for each in changed if each not in remaining]:
+        yield f"This removes {', '.join(removed)}"
+    if others := [each for each in changed if each in remaining]:
+        yield f"This also changes {', '.join(others)}"
+    if bound := ", ".join(changed_variables(target, restored)):
+        yield f"This does not restore {bound}. Change bindings with diegod db bind"
+    if restored.no_route and not current.no_route:
+        yield "This removes the app's routes, because that release had none"
+    if added := route_names(restored.routes, without=current.routes):
+        yield f"This restores the route {added}"
+    if retained := route_names(restored.routes, without=target.routes):
+        yield f"This retains the route {retained}. Remove a host name with diegod app route --rm"
+
+
+def route_names(routes: Routes, *, without: Routes) -> str:
+    names = {*claims(routes)} - {*claims(without)}
+    return ", ".join(sorted(each.removesuffix("/") for each in names))
