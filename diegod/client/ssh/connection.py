@@ -21,6 +21,14 @@ Result = TypeVar("Result")
 
 IDLE_S = 120
 _TIMEOUTS = ("-o", "ConnectTimeout=15", "-o", "ServerAliveInterval=15")
+#: A user's configuration can suit only interactive sessions. As scp does, commands override it.
+_FOR_COMMANDS = {
+    "remotecommand": "none",
+    "requesttty": "false",
+    "sessiontype": "default",
+    "stdinnull": "no",
+    "permitlocalcommand": "no",
+}
 _LOCAL_S = 30.0
 #: macOS allows 103 bytes, and ssh appends 17 while it creates the socket.
 _SOCKET_BYTES_MAX = 86
@@ -35,6 +43,7 @@ class SshConnection:
     hostname: str  # after the user's SSH configuration; empty if ssh does not report it
     stem: Path  # its files have this name, with a suffix
     socket: Path | None  # None: ssh cannot share it, or the user has configured sharing
+    overrides: Sequence[str] = ()  # only for the options that this version of ssh has reported
 
     @classmethod
     async def of(cls, words: Sequence[str]) -> Self:
@@ -47,7 +56,8 @@ class SshConnection:
         stem = _private_directory() / digest[:16]
         can_share = sys.platform != "win32" and len(os.fsencode(stem)) <= _SOCKET_BYTES_MAX
         is_shared = can_share and bool(options) and "controlpath" not in options
-        return cls(words, options.get("hostname", ""), stem, stem if is_shared else None)
+        overrides = [f"-o{k}={v}" for k, v in _FOR_COMMANDS.items() if options.get(k, v) != v]
+        return cls(words, options.get("hostname", ""), stem, stem if is_shared else None, overrides)
 
     def command(self, *options: str) -> list[str]:
         """Return the command up to the destination. ssh uses the first value of each option."""
@@ -55,7 +65,7 @@ class SshConnection:
             path = str(self.socket).replace("%", "%%")
             sharing = ("ControlMaster=auto", f"ControlPersist={IDLE_S}", f'ControlPath="{path}"')
             options = (*options, *(word for each in sharing for word in ("-o", each)))
-        return [*self.words[:-1], *_TIMEOUTS, *options, "--", self.words[-1]]
+        return [*self.words[:-1], *_TIMEOUTS, *self.overrides, *options, "--", self.words[-1]]
 
     async def retrying(
         self, attempt: Callable[[], Awaitable[Result]], has_connected: Callable[[Result], bool]

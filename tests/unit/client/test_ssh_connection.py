@@ -40,6 +40,25 @@ async def test_the_users_own_sharing_is_retained(config):
     assert await socket_of(config) == "/run/own"
 
 
+@pytest.mark.parametrize(
+    "line",
+    [
+        "RemoteCommand tmux new -A",
+        "RequestTTY force",
+        "SessionType none",
+        "StdinNull yes",
+        "PermitLocalCommand yes",
+    ],
+)
+async def test_options_for_interactive_sessions_are_overridden(config, line):
+    key = line.split()[0].lower()
+    config.write_text(f"IgnoreUnknown {key}\n{line}\n")
+    connection = await SshConnection.of(("ssh", "-F", str(config), "web"))
+    done = run_program([*connection.command("-G"), "true"], 30)
+    value = dict(each.split(" ", 1) for each in done.text.splitlines()).get(key, "no")
+    assert (done.status, value in ("no", "false", "default")) == (0, True)
+
+
 async def test_a_directory_that_others_can_access_is_rejected(config):
     Path(await socket_of(config)).parent.chmod(0o777)
     with pytest.raises(OSError, match="set TMPDIR"):
