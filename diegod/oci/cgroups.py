@@ -106,6 +106,12 @@ class Cgroups:
                 with suppress(FileNotFoundError):  # a kernel without this controller
                     write_kernel_file(f"{root}/{path}/pids.max", max_pids)
 
+    def set_cpu_weight(self, path: str, weight: int) -> None:
+        """Set `cpu.weight` of cgroup v2, because runsc ignores that part of config.json."""
+        for root in self.roots if self.version == 2 else ():
+            with suppress(FileNotFoundError):  # a kernel without this controller
+                write_kernel_file(f"{root}/{path}/cpu.weight", weight)
+
     def create_child(self, path: str, name: str) -> None:
         """Create a child of a container's cgroup. Its processes share the container's limits."""
         for root in self.roots:

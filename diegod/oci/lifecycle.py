@@ -50,8 +50,9 @@ class OciLifecycle(OciState):
             if spec.options.standard_input:
                 standard_input.mark_waiting(bundle_dir)
             process = await ready.conmon.create(spec, files, log, socket, streams)
+        cgroup = self._names.container_cgroup(spec.handle)
+        ready.cgroups.set_cpu_weight(cgroup, spec.limits.cpu_weight)
         if max_pids := bundle.max_pids(spec, ready.host):
-            cgroup = self._names.container_cgroup(spec.handle)
             ready.cgroups.limit_processes(cgroup, self.host_pids(max_pids))
         rootfs.fill_in_index(rootfs.rootfs_of(bundle_dir), spec, process.pid)
         conmon = files.conmon()

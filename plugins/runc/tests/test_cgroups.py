@@ -76,6 +76,14 @@ def test_cgroup_removed_during_a_read_reports_no_usage_and_no_oom_kills(
         assert read_usage(cgroups, "/") is None
 
 
+def test_the_cpu_weight_does_not_depend_on_the_runtime(tmp_path: Path) -> None:
+    (tmp_path / "cpu.weight").touch()
+    Cgroups(1, (tmp_path,), True).set_cpu_weight("/", 7)
+    assert (tmp_path / "cpu.weight").read_text() == ""
+    Cgroups(2, (tmp_path,), True).set_cpu_weight("/", 7)
+    assert (tmp_path / "cpu.weight").read_text() == "7"
+
+
 def test_missing_controller_is_reported(version_1: Path) -> None:
     assert Cgroups.detect(version_1).missing_controllers() == ["cpu"]
 

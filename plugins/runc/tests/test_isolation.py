@@ -200,7 +200,12 @@ async def test_limits_are_in_the_cgroup(bench: Bench, run_dir: Path) -> None:
     cgroups = Cgroups.detect()
     memory = str(48 * 1024 * 1024)
     if cgroups.version == 2:
-        wanted = {"memory.max": memory, "memory.swap.max": "0", "pids.max": "18"}
+        wanted = {
+            "memory.max": memory,
+            "memory.swap.max": "0",
+            "pids.max": "18",
+            "cpu.weight": "50",
+        }
         files = {name: cgroups.roots[0] / path / name for name in wanted}
     else:
         wanted = {"memory.limit_in_bytes": memory, "cpu.shares": "512", "pids.max": "18"}
