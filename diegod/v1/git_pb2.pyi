@@ -1215,11 +1215,14 @@ class GitPost(_message.Message):
     CA_PEM_FIELD_NUMBER: _builtins.int
     STATUS_FIELD_NUMBER: _builtins.int
     ERROR_FIELD_NUMBER: _builtins.int
+    RETRY_AFTER_S_FIELD_NUMBER: _builtins.int
     url: _builtins.str
     body: _builtins.str
     ca_pem: _builtins.str
     status: _builtins.int
     error: _builtins.str
+    retry_after_s: _builtins.int
+    """The pause that the server has requested. 0: none"""
     @_builtins.property
     def headers(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]: ...
     def __init__(
@@ -1231,10 +1234,11 @@ class GitPost(_message.Message):
         ca_pem: _builtins.str = ...,
         status: _builtins.int = ...,
         error: _builtins.str = ...,
+        retry_after_s: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["body", b"body", "ca_pem", b"ca_pem", "error", b"error", "headers", b"headers", "status", b"status", "url", b"url"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["body", b"body", "ca_pem", b"ca_pem", "error", b"error", "headers", b"headers", "retry_after_s", b"retry_after_s", "status", b"status", "url", b"url"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -11,14 +11,15 @@ from diegod.v1.git_pb2 import GitCommitStatus, GitConnection, GitPost, GitRemote
 
 _GITHUB, _GITLAB, _GITEA = range(3)
 #: A status can be public, so its text is fixed. The states are GitHub's, GitLab's and Gitea's.
+#: GitLab cannot skip a status that is `running`, and `canceled` fails the commit's pipeline.
 _STATES = {
     GitCommitStatus.WAITING: ("Waiting for its deployment", ("pending", "pending", "pending")),
-    GitCommitStatus.RUNNING: ("Deploying", ("pending", "running", "pending")),
+    GitCommitStatus.RUNNING: ("Deploying", ("pending", "pending", "pending")),
     GitCommitStatus.DEPLOYED: ("Deployed", ("success", "success", "success")),
     GitCommitStatus.UNCHANGED: ("The app has not changed", ("success", "success", "success")),
     GitCommitStatus.FAILED: ("The deployment failed", ("failure", "failed", "failure")),
     GitCommitStatus.HELD: ("Not deployed: it may have been tried", ("error", "canceled", "error")),
-    GitCommitStatus.SKIPPED: ("Skipped: the branch has changed", ("error", "canceled", "warning")),
+    GitCommitStatus.SKIPPED: ("Skipped: the branch has changed", ("error", "skipped", "warning")),
 }
 #: Both providers also serve SSH on port 443, under these names.
 _WEB_HOSTS = {"ssh.github.com": "github.com", "altssh.gitlab.com": "gitlab.com"}
@@ -38,7 +39,14 @@ def status_problems(settings: GitStatusSettings, remote: GitRemote) -> Iterator[
         yield Problem("statuses.server_url", why)
 
 
-def status_post(connection: GitConnection, status: GitCommitStatus, dashboard_host: str) -> GitPost:
+def status_post(
+    connection: GitConnection,
+    status: GitCommitStatus,
+    dashboard_host: str,
+    *,
+    can_skip: bool = True,
+) -> GitPost:
+    """`can_skip` is False for a GitLab that has rejected the state `skipped`, as old ones do."""
     token, host = connection.statuses.token, _web_host(connection.remote)
     base, path = _location(connection)
     provider = _provider(host, token)
@@ -46,7 +54,7 @@ def status_post(connection: GitConnection, status: GitCommitStatus, dashboard_ho
     page = f"https://{dashboard_host}/#/app/{connection.domain}/{connection.app}"
     domain = [connection.domain] * (connection.domain != DEFAULT_DOMAIN)
     body = {
-        "state": states[provider],
+        "state": "canceled" if states[provider] == "skipped" and not can_skip else states[provider],
         "context": "/".join(["diegod", *domain, connection.app, *["preview"] * status.is_preview]),
         "description": description,
         "target_url": status.url or (dashboard_host and page),

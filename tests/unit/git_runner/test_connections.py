@@ -4,6 +4,7 @@ import shlex
 import ssl
 import subprocess
 import threading
+import time
 from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -21,8 +22,10 @@ class Redirecting(BaseHTTPRequestHandler):
     def do_POST(self):
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
         self.server.requests.append((self.path, self.headers.get("Authorization")))
-        self.send_response(307)
-        self.send_header("Location", "/moved")
+        status, headers = getattr(self.server, "response", (307, {"Location": "/moved"}))
+        self.send_response(status)
+        for each in headers.items():
+            self.send_header(*each)
         self.end_headers()
 
     do_CONNECT = do_POST  # noqa: N815
@@ -107,3 +110,25 @@ def test_a_status_follows_no_redirect_and_needs_a_trusted_certificate(tmp_path):
         first, second = post_all([trusted, untrusted, trusted])
     assert (first.status, "certificate" in second.error) == (307, True)
     assert forge.requests == [("/statuses", "Bearer t")]
+
+
+@pytest.mark.parametrize(
+    ("status", "headers", "pause_s"),
+    [
+        (401, {}, 0),
+        (429, {"Retry-After": "900"}, 900),
+        (429, {"Retry-After": "soon"}, 0),
+        (403, {"X-RateLimit-Remaining": "0", "X-RateLimit-Reset": "{reset}"}, 1800),
+    ],
+)
+def test_a_server_that_rejects_the_client_gets_no_further_status(
+    tmp_path, status, headers, pause_s
+):
+    (tmp_path / "pem").write_text(pem := self_signed("localhost"))
+    with server(tmp_path / "pem") as forge:
+        reset = int(time.time()) + 1800
+        forge.response = status, {name: x.format(reset=reset) for name, x in headers.items()}
+        post = GitPost(url=f"https://localhost:{forge.server_port}/", body="{}", ca_pem=pem)
+        [result] = post_all([post, post])
+    assert (result.status, len(forge.requests)) == (status, 1)
+    assert pause_s - 60 < result.retry_after_s <= pause_s

@@ -95,7 +95,7 @@ class GitService:
             _set_statuses(connection, request)
             _check_size(connection)
         status = self._polls.status(connection)
-        status.post_error, status.next_post = "", 0.0
+        status.post_error, status.next_post, status.posts_failing_since = "", 0.0, 0.0
         return self._reply(domain, name)
 
     def _check_connect(self, request: api.ConnectGitRequest) -> None:

@@ -15,7 +15,9 @@ from diegod.v1.git_pb2 import GitConnection, GitPolls, GitPost
 from diegod.world import Clock
 
 _BATCH = 10
-_RETRY_S = 60.0
+_RETRY_S, _RETRY_S_MAX = 60.0, 3600.0
+#: The server rejects the client, and can ban one that continues.
+_DENIED = (401, 403, 429)
 #: The server has rejected this one status. GitLab also responds with 400 to a repeated one.
 _INVALID = (400, 422)
 _HINTS = {
@@ -40,14 +42,19 @@ class StatusPosting:
             host = setting_value(state, DASHBOARD_HOST)
         posts = [status_post(connection, each, host) for each in batch]
         status = self._polling.status(connection)
-        results = await self._results(connection.domain, posts)
+        results = [*await self._results(connection.domain, posts)]
+        for number, result in enumerate(results):
+            fallback = status_post(connection, batch[number], host, can_skip=False)
+            if result.status in _INVALID and fallback != posts[number]:
+                results[number], *_ = await self._results(connection.domain, [fallback])
         # If the token works, 404 means that the server no longer has the commit.
         final = (*_INVALID, 404) if any(map(_is_posted, results)) else _INVALID
         pairs = zip(batch, results, strict=False)
         done = [each for each, result in pairs if _is_posted(result) or result.status in final]
-        status.next_post = self._clock.monotonic() + _RETRY_S
         status.post_error = next((_error(x) for x in results if not _is_posted(x)), "")
         status.posts_failing_since = status.posts_failing_since or self._clock.wall()
+        failing_s = self._clock.wall() - status.posts_failing_since
+        status.next_post = self._clock.monotonic() + _pause_s(results, failing_s)
         async with self._connections.changing(connection.domain, connection.app) as save:
             remove_where(save.connection.unposted_statuses, done.__contains__)
         if len(done) == len(batch):
@@ -63,6 +70,13 @@ class StatusPosting:
         return [GitPost(error=f"the LRP {POLLER} cannot post: {why}")]
 
 
+def _pause_s(results: Sequence[GitPost], failing_s: float) -> float:
+    """Return the pause after a failure. It doubles while the server rejects the client."""
+    is_denied = any(each.status in _DENIED for each in results)
+    grown_s = min(_RETRY_S + failing_s, _RETRY_S_MAX) if is_denied else _RETRY_S
+    return max(grown_s, *(each.retry_after_s for each in results))
+
+
 def _is_posted(result: GitPost) -> bool:
     return 200 <= result.status < 300
 
@@ -72,4 +86,6 @@ def _error(result: GitPost) -> str:
         return in_one_line(result.error, 400)
     moved = "Redirects are not followed: connect the repository's current URL"
     hint = moved if 300 <= result.status < 400 else _HINTS.get(result.status, "")
+    if result.retry_after_s or result.status == 429:
+        hint = "The token has reached its rate limit"
     return f"the server has responded with {result.status}. {hint}".removesuffix(". ")

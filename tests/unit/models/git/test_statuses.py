@@ -186,7 +186,7 @@ def test_a_status_goes_to_the_api_of_the_connected_server(url, token, server, ex
         (GITHUB, "error failure pending success", "state context description target_url"),
         (
             GITLAB,
-            "pending running success failed canceled",
+            "pending running success failed canceled skipped",
             "state context description target_url ref",
         ),
         (GITEA, "pending success error failure warning", "state context description target_url"),

@@ -1,6 +1,7 @@
 """The leader's controller on a real member. The test replies for the poller."""
 
 import json
+from types import SimpleNamespace
 
 import pytest
 
@@ -8,6 +9,7 @@ from diegod.models import limits
 from diegod.models.errors import Reason
 from diegod.models.git import branches
 from diegod.raftbbs.controllers.git.alarms import git_alarms
+from diegod.raftbbs.controllers.git.posting import StatusPosting
 from diegod.v1.git_pb2 import GitPoll, GitPolls, GitPost
 from tests.unit.raftbbs.api.git.connected import REMOTE, SHOP_APP
 from tests.unit.raftbbs.api.teams import ADMIN
@@ -109,6 +111,40 @@ async def test_a_status_that_is_not_posted_waits_and_blocks_no_deployment(shop, 
     reply_with(shop, posts=[GitPost(status=201)])
     await shop.follower.posting.post(shop.connection)
     assert "statuses" not in alarms_later(shop)
+
+
+@pytest.mark.parametrize(
+    ("result", "expected_s"),
+    [
+        (GitPost(status=401), [60, 120, 240, 480, 960, 1920, 3600, 3600]),
+        (GitPost(status=403, retry_after_s=1000), [1000, 1060, 2120]),
+        (GitPost(status=502), [60, 60, 60]),
+    ],
+)
+async def test_a_server_that_rejects_the_client_gets_fewer_posts(shop, result, expected_s):
+    await shop.connect(statuses={"token": TOKEN})
+    await shop.commit()
+    reply_with(shop, posts=[result])
+    now = 1e9
+    clock = SimpleNamespace(wall=lambda: now, monotonic=lambda: now)
+    posting = StatusPosting(shop.connections, shop.follower.polling, clock)
+    for pause_s in expected_s:
+        await posting.post(shop.connection)
+        now += pause_s
+        assert shop.follower.polling.status(shop.connection).next_post == now
+
+
+@pytest.mark.parametrize(
+    ("status", "expected"), [(201, ["skipped"]), (400, ["skipped", "canceled"])]
+)
+async def test_a_skipped_commit_does_not_fail_a_gitlab_pipeline(shop, status, expected):
+    await shop.connect(statuses={"token": TOKEN})
+    await shop.commit()
+    await shop.call(await shop.start(), "GitService/Report", result={"state": "SUPERSEDED"})
+    received = reply_with(shop, posts=[GitPost(status=status)])
+    await shop.follower.posting.post(shop.connection)
+    assert [json.loads(each.posts[0].body)["state"] for each in received] == expected
+    assert not shop.connection.unposted_statuses
 
 
 @pytest.mark.parametrize(
