@@ -116,6 +116,7 @@ class Backends:
                 memory_overhead_mb=can.memory_overhead_mb,
                 runs_on_host=not can.rootfs,
                 is_unlimited=not can.limits,
+                has_private_locks=not can.shared_file_locks,
             )
 
     def fetches(self, handle: str, rootfs: str) -> bool:

@@ -351,6 +351,9 @@ class Capabilities:
     #: The host's directories and sockets that control its containers, outside the cell's own. No
     #: workload may mount them. The cell reads this before `open`.
     own_paths: Sequence[str] = ()
+    #: Whether a lock on a mounted file excludes other containers. A backend that gives each
+    #: container its own kernel sets False, and the cluster then admits one writer for each volume.
+    shared_file_locks: bool = True
 
 
 @dataclass(frozen=True)

@@ -4,6 +4,9 @@ Each test is skipped unless the backend lists its feature in `Capabilities.mount
 """
 
 import os
+import re
+import shutil
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -23,11 +26,40 @@ def _volume(parent: Path) -> Path:
     return parent / "volume"
 
 
+def _copy_flock(volume: Path) -> str:
+    """Copy the host's flock, which busybox can lack. Return its command for a mount at /data."""
+    if (program := shutil.which("flock")) is None:
+        pytest.skip("needs flock, of util-linux")
+    listed = subprocess.run(["ldd", program], capture_output=True, text=True, check=False).stdout
+    files = [
+        Path(shutil.copy(each, volume)).name for each in (program, *re.findall(r"/\S+", listed))
+    ]
+    loaders = (f"/data/{each} --library-path /data " for each in files if each.startswith("ld-"))
+    return f"{next(loaders, '')}/data/flock"
+
+
 class MountsSuite(SuiteFixtures):
-    """Tests of subpaths, new volumes and tmpfs options."""
+    """Tests of file locks, subpaths, new volumes and tmpfs options."""
 
     def _needs_mounts(self, backend: ContainerBackend, feature: str) -> None:
         declared(feature in backend.capabilities.mounts, feature)
+
+    async def test_a_file_lock_reaches_other_containers_if_that_is_declared(
+        self, bench: Bench, backend: ContainerBackend, tmp_path: Path
+    ) -> None:
+        declared("mounts" in backend.capabilities.options, "mounts")
+        volume = _volume(tmp_path)
+        flock, options = _copy_flock(volume), ContainerOptions(mounts=[Mount("/data", volume)])
+        script = f"exec 9>/data/lock; {flock} -n 9; echo $?"
+        holder = bench.spec("/bin/sh", "-c", f"{script}; sleep 1000", options=options)
+        await bench.start(backend, holder)
+        await bench.wait_for_output(holder, b"0\n")
+        second = bench.spec("/bin/sh", "-c", script, options=options)
+        await bench.run(backend, second)
+        is_shared = backend.capabilities.shared_file_locks
+        assert output(second) == (b"1\n" if is_shared else b"0\n"), (
+            f"Capabilities.shared_file_locks must be {not is_shared}"
+        )
 
     async def test_a_subpath_mounts_one_directory_or_file(
         self, bench: Bench, backend: ContainerBackend, tmp_path: Path

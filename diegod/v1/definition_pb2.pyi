@@ -863,6 +863,7 @@ class VolumeMount(_message.Message):
     CREATE_SUBPATH_FIELD_NUMBER: _builtins.int
     NO_COPY_FIELD_NUMBER: _builtins.int
     SEED_LAYER_FIELD_NUMBER: _builtins.int
+    NO_LOCKS_FIELD_NUMBER: _builtins.int
     path: _builtins.str
     """The mount point, as an absolute path in the container"""
     read_only: _builtins.bool
@@ -893,6 +894,10 @@ class VolumeMount(_message.Message):
     """With `volume`: the digest of a file layer that fills the volume when it is new, instead of the image. If the
     digest changes, the changed files are copied into the volume, except databases and files that containers changed.
     """
+    no_locks: _builtins.bool
+    """With `volume`: its programs need no file locks. Several containers can then write to it, also under a backend whose
+    locks do not reach other containers, such as gVisor.
+    """
     @_builtins.property
     def tmpfs(self) -> Global___Tmpfs:
         """Mount an empty in-memory directory, which is deleted with the container"""
@@ -915,10 +920,11 @@ class VolumeMount(_message.Message):
         create_subpath: _builtins.bool = ...,
         no_copy: _builtins.bool = ...,
         seed_layer: _builtins.str = ...,
+        no_locks: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["cache", b"cache", "ephemeral", b"ephemeral", "host_folder", b"host_folder", "image", b"image", "layer", b"layer", "source", b"source", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cache", b"cache", "create_subpath", b"create_subpath", "ephemeral", b"ephemeral", "host_folder", b"host_folder", "image", b"image", "index", b"index", "layer", b"layer", "no_copy", b"no_copy", "path", b"path", "per_instance", b"per_instance", "read_only", b"read_only", "seed_layer", b"seed_layer", "source", b"source", "subpath", b"subpath", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cache", b"cache", "create_subpath", b"create_subpath", "ephemeral", b"ephemeral", "host_folder", b"host_folder", "image", b"image", "index", b"index", "layer", b"layer", "no_copy", b"no_copy", "no_locks", b"no_locks", "path", b"path", "per_instance", b"per_instance", "read_only", b"read_only", "seed_layer", b"seed_layer", "source", b"source", "subpath", b"subpath", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_source: _TypeAlias = _typing.Literal["tmpfs", "host_folder", "volume", "ephemeral", "layer", "cache", "image"]  # noqa: Y015
     _WhichOneofArgType_source: _TypeAlias = _typing.Literal["source", b"source"]  # noqa: Y015

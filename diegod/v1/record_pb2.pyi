@@ -202,6 +202,7 @@ class VolumeUse(_message.Message):
     WRITTEN_FIELD_NUMBER: _builtins.int
     DOMAIN_FIELD_NUMBER: _builtins.int
     INDEX_FIELD_NUMBER: _builtins.int
+    NO_LOCKS_FIELD_NUMBER: _builtins.int
     volume: _builtins.str
     per_instance: _builtins.bool
     written: _builtins.bool
@@ -209,6 +210,8 @@ class VolumeUse(_message.Message):
     """The workload's domain"""
     index: _builtins.int
     """For a task: the index of the instance whose directory it mounts"""
+    no_locks: _builtins.bool
+    """Copied from the mount"""
     def __init__(
         self,
         *,
@@ -217,10 +220,11 @@ class VolumeUse(_message.Message):
         written: _builtins.bool = ...,
         domain: _builtins.str = ...,
         index: _builtins.int = ...,
+        no_locks: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "index", b"index", "per_instance", b"per_instance", "volume", b"volume", "written", b"written"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "index", b"index", "no_locks", b"no_locks", "per_instance", b"per_instance", "volume", b"volume", "written", b"written"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -2645,6 +2649,7 @@ class CellBackend(_message.Message):
     MEMORY_OVERHEAD_MB_FIELD_NUMBER: _builtins.int
     RUNS_ON_HOST_FIELD_NUMBER: _builtins.int
     IS_UNLIMITED_FIELD_NUMBER: _builtins.int
+    HAS_PRIVATE_LOCKS_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     memory_overhead_mb: _builtins.int
     """A container's memory limit must be higher"""
@@ -2652,6 +2657,8 @@ class CellBackend(_message.Message):
     """Its workloads are plain processes, without a container"""
     is_unlimited: _builtins.bool
     """It enforces no resource limits"""
+    has_private_locks: _builtins.bool
+    """A container's file locks do not reach other containers"""
     @_builtins.property
     def rootfs_providers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
@@ -2672,10 +2679,11 @@ class CellBackend(_message.Message):
         memory_overhead_mb: _builtins.int = ...,
         runs_on_host: _builtins.bool = ...,
         is_unlimited: _builtins.bool = ...,
+        has_private_locks: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["default_rootfs_providers", b"default_rootfs_providers", "is_unlimited", b"is_unlimited", "memory_overhead_mb", b"memory_overhead_mb", "name", b"name", "rootfs_providers", b"rootfs_providers", "runs_on_host", b"runs_on_host", "unsupported_options", b"unsupported_options"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["default_rootfs_providers", b"default_rootfs_providers", "has_private_locks", b"has_private_locks", "is_unlimited", b"is_unlimited", "memory_overhead_mb", b"memory_overhead_mb", "name", b"name", "rootfs_providers", b"rootfs_providers", "runs_on_host", b"runs_on_host", "unsupported_options", b"unsupported_options"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -32,13 +32,13 @@ _SAME = {
     "volume-subpath": "subpath",
 }
 #: The syntax of `docker run -v`. A source with a slash is a host directory.
-_SHORT = re.compile(r"(?P<source>[^:=,]+):(?P<target>/[^:,]*)(:(?P<access>ro|rw))?")
+_SHORT = re.compile(r"(?P<source>[^:=,]+):(?P<target>/[^:,]*)(:(?P<access>ro|rw|no-locks))?")
 _KEYS = {
     "tmpfs": ("type", "target", "tmpfs-size", "tmpfs-mode", "readonly"),
     "bind": ("type", "source", "target", "readonly", "subpath", "create-subpath"),
     "volume": (
         *("type", "source", "target", "readonly", "per-instance", "index"),
-        *("subpath", "create-subpath", "nocopy"),
+        *("subpath", "create-subpath", "nocopy", "no-locks"),
     ),
 }
 #: The options that every tmpfs has.
@@ -63,7 +63,7 @@ class MountFlags:
             metavar="VOLUME:/PATH[:ro]",
             help="Mount a volume, or a directory of the cell if VOLUME is a path (repeatable). "
             "Long form: [type=volume|bind|tmpfs,]source=VOLUME,target=PATH[,readonly]"
-            "[,subpath=PATH][,nocopy].",
+            "[,subpath=PATH][,nocopy][,no-locks].",
         ),
     ] = None
     tmpfs: Annotated[
@@ -169,9 +169,11 @@ def parse_mount(text: str) -> VolumeMount:
 def _read(text: str) -> dict[str, str]:
     """Parse the short form, or a CSV line in which a NAME=VALUE with a comma is quoted."""
     if short := _SHORT.fullmatch(text):
-        source, readonly = short["source"], str(short["access"] == "ro")
+        source = short["source"]
+        option = {"ro": {"readonly": "true"}, "no-locks": {"no-locks": "true"}}
         kind = "bind" if "/" in source else "volume"
-        return {"type": kind, "source": source, "target": short["target"], "readonly": readonly}
+        place = {"type": kind, "source": source, "target": short["target"]}
+        return place | option.get(short["access"], {})
     if "=" not in text:
         form = "neither VOLUME:/PATH nor source=VOLUME,target=PATH"
         raise CliError(f'--mount: "{text}" is {form}', USAGE)
@@ -214,6 +216,7 @@ def _of_cluster(given: Mapping[str, str]) -> VolumeMount:
         subpath=given.get("subpath", ""),
         create_subpath=_is_set(given, "create-subpath"),
         no_copy=_is_set(given, "nocopy"),
+        no_locks=_is_set(given, "no-locks"),
     )
 
 

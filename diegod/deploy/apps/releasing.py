@@ -13,7 +13,7 @@ from diegod.deploy.apps.sampling import sample_app
 from diegod.deploy.apps.sizing import check_release_task, check_sizes, process_memory
 from diegod.deploy.apps.tasks import new_task_guid, run_task
 from diegod.deploy.apps.urls import app_ingress
-from diegod.deploy.apps.volumes import check_volumes, create_volumes
+from diegod.deploy.apps.volumes import check_file_locks, check_volumes, create_volumes
 from diegod.deploy.checks.cluster_support import require_format
 from diegod.deploy.databases.lock_waits import lock_waits_reported
 from diegod.deploy.errors import DeployError, as_deploy_error
@@ -65,8 +65,10 @@ class Deployment:
             await check_definitions(app, definitions, present)
             await check_volumes(app, definitions, present)
             await check_sizes(app, definitions, present)
-        task = release_task(self.release, guid="", like=definitions[0])
-        if with_release_command and task is not None:
+            task = release_task(self.release, guid="", like=definitions[0])
+            task = task if with_release_command else None
+            await check_file_locks(app, self.release.config, definitions, task)
+        if task is not None:
             await check_release_task(self.app.client, task)
         return definitions
 

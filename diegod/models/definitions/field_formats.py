@@ -86,6 +86,7 @@ _OTHERS: Sequence[tuple[int, str, Callable[[Definition], object]]] = (
     (SHARED_NETWORKS_FORMAT, "shared networks", lambda each: any(map(is_shared, each.networks))),
     (SHARED_NETWORKS_FORMAT, "values for dns_mode", _lrp_only(lambda each: each.dns_mode)),
     (*BACKENDS, lambda each: each.container.backend),
+    (8, "values for no_locks", lambda each: any(x.no_locks for x in each.volume_mounts)),
     (7, "placement parameters and number()", lambda each: needs_format_7(each.placement)),
     (
         *CERTIFIED_REDIRECTS,

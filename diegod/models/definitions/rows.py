@@ -163,6 +163,7 @@ def _volumes(
             written=not mount.read_only,
             domain=definition.domain,
             index=mount.index,
+            no_locks=mount.no_locks,
         )
         for mount in definition.volume_mounts
         if mount.HasField("volume")

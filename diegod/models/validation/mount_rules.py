@@ -65,10 +65,9 @@ def _mount(path: str, mount: VolumeMount) -> Iterator[Problem]:
         if source != "volume":
             yield Problem(f"{path}.seed_layer", "can only be used with a volume")
     yield from _subpath(path, mount)
-    if mount.no_copy and source != "volume":
-        yield Problem(f"{path}.no_copy", "can only be used with a volume")
-    if mount.per_instance and source != "volume":
-        yield Problem(f"{path}.per_instance", "can only be used with a volume")
+    for name in ("no_copy", "per_instance", "no_locks"):
+        if getattr(mount, name) and source != "volume":
+            yield Problem(f"{path}.{name}", "can only be used with a volume")
     if mount.index and not mount.per_instance:
         yield Problem(
             f"{path}.index", "requires per_instance: without it, the volume has only one directory"

@@ -28,6 +28,7 @@ from diegod.raftbbs.api.resources.secret_references import (
     unresolved,
     unusable_auth_secrets,
 )
+from diegod.raftbbs.api.workloads.lock_admission import LockAdmission
 from diegod.raftbbs.api.workloads.quota_admission import QuotaAdmission
 from diegod.raftbbs.core import FROM_FORMAT, RULES
 from diegod.raftbbs.core.cluster.load_limits import NEW_WORK, QUEUE_DELAY_S_MAX, RETRY_AFTER_S
@@ -82,6 +83,7 @@ class _Held:
 class MemberHandle:
     member: Member
     quotas: QuotaAdmission = field(default_factory=QuotaAdmission)
+    _file_locks: LockAdmission = field(default_factory=LockAdmission)
     _snapshots: asyncio.Semaphore = field(
         default_factory=lambda: asyncio.Semaphore(OPEN_SNAPSHOTS_MAX)
     )
@@ -99,9 +101,10 @@ class MemberHandle:
         if command.request_id and RULES[kind].deduplicated:
             command.request_digest = request_digest(request) if digest is None else digest
         self._defer_new_work(command)
-        await self.quotas.admit(self, command)
-        self.defer_until_format(FROM_FORMAT.get(kind, 0))
-        outcome = (await self.member.submit([command]))[0]
+        async with self._file_locks.admitted(self, command):
+            await self.quotas.admit(self, command)
+            self.defer_until_format(FROM_FORMAT.get(kind, 0))
+            outcome = (await self.member.submit([command]))[0]
         raise_if_rejected(outcome)
         return outcome
 

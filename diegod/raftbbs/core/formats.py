@@ -45,6 +45,7 @@ differ and one of them is quarantined. So each change to a rule applies only fro
         command is rejected if it would replace or break the database's server. The record has
         the primary and the failovers, and a member's row the revision at which it became ready.
     8   An app's LRP that got a release while it was stopped is not rolled back on its own.
+        A mount can state that its volume needs no file locks.
 
 A rule checks `view.cluster_format() >= FORMAT_3`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster

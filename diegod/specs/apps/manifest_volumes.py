@@ -21,7 +21,8 @@ from diegod.v1.definition_pb2 import VolumeDefinition, VolumeMount
 
 #: Key -> the field of VolumeMount.
 MOUNT_SWITCHES = {
-    key: key.replace("-", "_") for key in ("read-only", "per-instance", "create-subpath", "no-copy")
+    key: key.replace("-", "_")
+    for key in ("read-only", "per-instance", "create-subpath", "no-copy", "no-locks")
 }
 _SHORT = re.compile(r"([^:/.][^:/]*):(/[^:]*)(?::(ro|rw))?")
 _MAX_LOSS = duration_ms(limits.VOLUME_MAX_LOSS_MS_MIN, limits.VOLUME_MAX_LOSS_MS_MAX)

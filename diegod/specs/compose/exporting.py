@@ -328,6 +328,7 @@ class _Exported:
         given = {"nocopy": mount.no_copy, "subpath": mount.subpath}
         options = {name: value for name, value in given.items() if value}
         rest = {"target": mount.path, **read_only, **({"volume": options} if options else {})}
+        rest |= {"x-no-locks": True} if mount.no_locks else {}
         if mount.ephemeral or (mount.per_instance and PROJECT_TAG in self._given.metric_tags):
             return {"type": "volume", **rest}
         self.volumes[mount.volume] = {"name": mount.volume}

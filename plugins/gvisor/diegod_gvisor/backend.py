@@ -56,6 +56,7 @@ class GvisorBackend(OciBackend):
             options=base.options - _UNSUPPORTED,
             network_modes=frozenset({NetworkMode.BRIDGE, NetworkMode.NONE}),
             memory_overhead_mb=_MEMORY_OVERHEAD_MB,
+            shared_file_locks=False,
         )
 
     def required_programs(self) -> Mapping[str, str]:

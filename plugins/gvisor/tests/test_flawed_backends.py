@@ -1,9 +1,11 @@
 """The conformance suite fails for the mistakes that are easy to make under another kernel."""
 
 import pytest
+from diegod.backends.oci import OciBackend
 from diegod.contracts.exec import ExecOverrides
 from diegod.testing.suite_interactive_exec import InteractiveExecSuite
 from diegod.testing.suite_isolation import IsolationSuite
+from diegod.testing.suite_mounts import MountsSuite
 
 from diegod_gvisor.backend import GvisorBackend
 
@@ -33,3 +35,10 @@ async def test_a_file_that_the_container_cannot_see_is_detected(bench, monkeypat
     check = IsolationSuite().test_the_container_sees_what_the_cell_writes
     with pytest.raises(AssertionError, match="cannot see"):
         await check(bench, await bench.agent(), tmp_path, "dev/shm")
+
+
+async def test_locks_that_are_declared_as_shared_are_detected(bench, monkeypatch, tmp_path):
+    monkeypatch.setattr(GvisorBackend, "capabilities", OciBackend.capabilities)
+    check = MountsSuite().test_a_file_lock_reaches_other_containers_if_that_is_declared
+    with pytest.raises(AssertionError, match="shared_file_locks must be False"):
+        await check(bench, await bench.agent(), tmp_path)

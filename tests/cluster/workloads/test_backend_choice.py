@@ -116,6 +116,31 @@ def test_a_service_keeps_its_backend_and_its_volume_through_restarts(cluster, ea
     user.run("lrp", "rm", "safe").succeeded()
 
 
+def test_an_app_gets_one_writer_for_its_volume_unless_it_needs_no_locks(cluster, tmp_path):
+    def assert_rejected(done):
+        assert (done.status, "files:/PATH:no-locks" in done.err) == (4, True), done.shown
+        assert "compiling" not in done.err
+
+    app, flags = PushedApp(cluster, tmp_path / "locks"), ("--backend", "gvisor", "-m", "64")
+    app.write("Procfile", "web: ./serve\nworker: sleep 600")
+    assert_rejected(app.push(*flags, "-v", "files:/data"))
+    app.write("Procfile", "web: ./serve\nrelease: true")
+    app.push(*flags, "-v", "files:/data").succeeded()
+    assert_rejected(app.push())
+    assert_rejected(app.run("app", "run", "locks", "--", "true"))
+    assert_rejected(app.run("app", "scale", "locks", "web=2"))
+    assert_rejected(app.run("app", "schedule", "locks", "job", "--cron", "@daily", "--", "true"))
+    app.run("app", "stop", "locks").succeeded()
+    app.push().succeeded()
+    app.run("app", "start", "locks").succeeded()
+
+    app.write("Procfile", "web: ./serve\nworker: sleep 600\nrelease: true")
+    app.push("-v", "files:/data:no-locks").succeeded()
+    app.run("app", "run", "locks", "--", "true").succeeded()
+    assert "file lock" not in app.run("status").out
+    app.remove()
+
+
 def test_a_compose_service_with_the_runtime_runsc_runs_under_gvisor(cluster, tmp_path):
     service = "  {}:\n    image: shell:1\n    command: sleep 600\n    runtime: {}\n"
     file = tmp_path / "compose.yaml"

@@ -19,6 +19,7 @@ from diegod.raftbbs.api.resources.volume_alarms import (
     read_obstacles,
     volume_alarms,
 )
+from diegod.raftbbs.api.workloads.lock_admission import lock_alarms
 from diegod.raftbbs.core.clocks.clock_alarms import CLOCK_SKEW_S_MAX
 from diegod.raftbbs.core.resources.settings import named_values
 from diegod.raftbbs.member import Member
@@ -29,6 +30,7 @@ from diegod.security.identity import Principal
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION
 from diegod.status.database_notes import database_notes
 from diegod.v1 import cluster_pb2 as api
+from diegod.v1.user_pb2 import User
 
 _SERVICE = "diegod.v1.ClusterService"
 API_VERSION = "v1"
@@ -130,6 +132,7 @@ class ClusterService:
             if is_admin(state, caller):
                 reply.ssh_destinations.update(named_values(state, SSH))
             of_volumes = volume_alarms(state, caller, now, bbs.members, obstacles)
+            of_volumes += await lock_alarms(state, (state.user(caller.id) or User()).domains)
             notes = database_notes(all_databases(state), TOOLS_VERSION, now)
             if obstacles is not None and (
                 readiness := failover_readiness(state, caller, bbs.members, obstacles)

@@ -1,7 +1,7 @@
 """TaskService: creates, lists, cancels, resolves and deletes tasks."""
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, MutableSequence, Sequence
 from functools import partial
 
 from diegod.internal.v1 import command_pb2 as c
@@ -23,6 +23,7 @@ from diegod.raftbbs.api.workloads.brain_support import (
     require_brain_features,
 )
 from diegod.raftbbs.api.workloads.bulk import Answer, Write, in_bulk
+from diegod.raftbbs.api.workloads.lock_admission import admit_in_stream
 from diegod.raftbbs.api.workloads.naming import check_support, desire_by_name, with_guid
 from diegod.raftbbs.api.workloads.restrictions import restrict
 from diegod.raftbbs.core.resources.scoped_names import task_in
@@ -74,8 +75,9 @@ class TaskService:
         self, requests: AsyncIterator[api.DesireTaskRequest], caller: Principal
     ) -> AsyncIterator[api.DesireTaskReply]:
         async def writes() -> AsyncIterator[Sequence[Write]]:
+            writers: list[Task] = []
             async for request in requests:
-                yield [await self._write(request, caller)]
+                yield [await self._write(request, caller, writers)]
 
         async for answers in in_bulk(self._handle.member.submit, writes()):
             for answer in answers:
@@ -85,11 +87,12 @@ class TaskService:
         self, messages: AsyncIterator[api.DesireTasksRequest], caller: Principal
     ) -> AsyncIterator[api.DesireTasksReply]:
         async def writes() -> AsyncIterator[Sequence[Write]]:
+            writers: list[Task] = []
             async for message in messages:
                 for start in range(0, len(message.requests), _ADMITTED_A_TURN):
                     some = message.requests[start : start + _ADMITTED_A_TURN]
                     await self._images.prefetch(request.definition for request in some)
-                    yield [await self._write(request, caller) for request in some]
+                    yield [await self._write(request, caller, writers) for request in some]
                     await asyncio.sleep(0)
 
         async for answers in in_bulk(self._handle.member.submit, writes()):
@@ -160,10 +163,13 @@ class TaskService:
         reply.task.CopyFrom(outcome.task)
         return reply
 
-    async def _write(self, request: api.DesireTaskRequest, caller: Principal) -> Write:
+    async def _write(
+        self, request: api.DesireTaskRequest, caller: Principal, writers: MutableSequence[Task]
+    ) -> Write:
         try:
             definition = with_guid(self._handle, request).definition
             command = envelope(caller, request, await self._desired(definition, caller))
+            await admit_in_stream(self._handle, command, writers)
             await self._handle.quotas.admit(self._handle, command)
             return command
         except DomainError as error:

@@ -131,6 +131,7 @@ def _attach(service: ComposeService, entry: MountEntry, prefix: str) -> None:
             per_instance=isinstance(definition, LrpDefinition),
             read_only=entry.read_only,
             no_copy=entry.no_copy,
+            no_locks=entry.no_locks,
         )
     )
     service.use_volume(ComposeVolume(name, entry.part.place, Volume.ANONYMOUS))

@@ -18,6 +18,7 @@ class MountEntry:
     read_only: bool = False
     no_copy: bool = False
     subpath: str = ""
+    no_locks: bool = False
 
 
 @dataclass(frozen=True)
@@ -36,6 +37,7 @@ class ServiceMounts:
     targets: set[str] = field(default_factory=set)
     anonymous: dict[str, MountEntry] = field(default_factory=dict)  # by normalized target
     volumes_from: list[VolumesFrom] = field(default_factory=list)
+    without_locks: set[str] = field(default_factory=set)  # the targets with `x-no-locks`
     is_shared: bool = False  # another service names this one in `volumes_from`
     #: Each mount of a volume that its `driver_opts` make a bind mount or a tmpfs, with the name
     #: of the ordinary volume that an earlier release created for it.

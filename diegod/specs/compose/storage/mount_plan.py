@@ -89,8 +89,9 @@ def _mounts_of(
     """Yield the mount itself, and one for each separate volume inside its source."""
     volume = volumes.get(local.source)
     mount = VolumeMount(path=local.target, read_only=local.read_only or volume is None)
+    no_locks = clean_path(local.target) in service.mounts.without_locks
     if volume is not None:
-        mount.volume = volume.name
+        mount.volume, mount.no_locks = volume.name, no_locks
     if local.is_file and (volume is None or volume.is_file):
         mount.subpath = FILE_NAME
     elif volume is not None and volume.root != local.source:
@@ -106,6 +107,7 @@ def _mounts_of(
         are_separate = inner.is_earlier and volume is not None and volume.is_earlier
         if not (is_hidden or are_separate):
             extra = VolumeMount(path=str(path), volume=inner.name, read_only=local.read_only)
+            extra.no_locks = no_locks
             extra.subpath = FILE_NAME if inner.is_file else ""
             yield inner, extra
 

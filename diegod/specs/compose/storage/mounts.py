@@ -71,6 +71,7 @@ def _long(service: ComposeService, part: ComposeMap, path: str) -> None:
         read_only=_is_true(part, "read_only"),
         no_copy=_is_true(options, "nocopy"),
         subpath=_text(options, "subpath"),
+        no_locks=_is_true(part, "x-no-locks"),
     )
     if kind == "tmpfs":
         add_tmpfs(service, entry, _section(part, "tmpfs", _TMPFS_KEYS))
@@ -84,6 +85,8 @@ def _long(service: ComposeService, part: ComposeMap, path: str) -> None:
         add_named(service, entry, source)
     else:
         add_anonymous(service, entry)
+    if entry.no_locks:
+        service.mounts.without_locks.add(clean_path(target))
 
 
 def _section(part: ComposeMap, name: str, known: tuple[str, ...]) -> ComposeMap:

@@ -45,6 +45,7 @@ def volume_mount(entry: MountEntry, name: str) -> VolumeMount:
         read_only=entry.read_only,
         no_copy=entry.no_copy,
         subpath=entry.subpath,
+        no_locks=entry.no_locks,
     )
 
 
