@@ -31,8 +31,8 @@ async def rollback(
     """Restore an earlier release, without a build.
 
     Its image, variables and process types are rolled out as a new release. The release command
-    does not run, and migrations are not undone. The numbers of instances, the volumes, the
-    schedules and the options of routes do not change.
+    does not run, and migrations are not undone. The app retains its host names, route options,
+    database bindings, volumes, schedules and numbers of instances.
 
     Examples:
         # Undo the last push or change of variables

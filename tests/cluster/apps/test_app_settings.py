@@ -145,7 +145,7 @@ def test_all_processes_run_the_release_that_is_shown(app):
     app.push().succeeded()
     failed = app.run("app", "start", "site")
     assert (failed.status, "diegod app rollback site" in failed.err) == (1, True)
-    assert len({each["needs"]["rootfs"] for each in app.lrps().values()}) == 1
+    assert len({each["needs"]["image"] for each in app.lrps().values()}) == 1
     app.run("app", "rollback", "site").succeeded()
     assert (app.response(), read(app, "site-worker", "built")) == ("one", ["one"])
 

@@ -1,6 +1,7 @@
 """The settings that a push derives from a directory before it contacts the cluster."""
 
 import zipfile
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -48,7 +49,7 @@ def test_a_name_selects_one_of_several_applications():
     Path("manifest.yml").write_text(TWO_APPS)
     api, ui = targets()
     assert (api.directory, ui.image) == (Path("server"), "nginx")
-    assert targets("ui") == [ui]
+    assert targets("ui") == [replace(ui, is_named=True)]
     for ambiguous in (lambda: targets("other"), lambda: app_name("")):
         with pytest.raises(DeployError, match="api, ui"):
             ambiguous()
