@@ -3,6 +3,7 @@
 import gzip
 import json
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -16,6 +17,10 @@ pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.timeout(1800)]
 
 MYSQL_8 = (DUMPS / "mysql8.sql").read_bytes()
 OBJECTS = "show tables; show events; show function status where db = 'app'"
+RAILS = """
+create database app_cache; create database app_queue;
+create table app_queue.jobs select '🎉' name; create view waiting as select * from app_queue.jobs;
+"""
 MYSQL2_APP = """
 const pool = require("mysql2/promise").createPool(process.env.DATABASE_URL)
 require("http").createServer(async (request, response) => {
@@ -47,8 +52,7 @@ def test_the_dumps_of_each_program_import_with_their_rows(db, tmp_path):
     assert "already has tables" in db.attempt("import", "shop", "-", given=MYSQL_8).err
 
     rows(db, "shop", "create table big (b longblob); insert into big values (repeat(x'ff', 1e7))")
-    rows(db, "shop", "create database app_cache")
-    assert "also has app_cache" in db.run("export", "shop", str(tmp_path / "own.sql")).err
+    db.run("export", "shop", str(tmp_path / "own.sql"))
     db.run("import", "shop", str(tmp_path / "own.sql"), "--as", "copy")
     check_shop(db, "copy")
     assert rows(db, "copy", "select b = repeat(x'ff', 1e7) from big") == "1"
@@ -57,6 +61,39 @@ def test_the_dumps_of_each_program_import_with_their_rows(db, tmp_path):
         "is a PostgreSQL database"
         in db.attempt("import", "shop", "-", "--as", "jobs", given=MYSQL_8).err
     )
+
+
+def test_all_databases_of_rails_are_exported_and_imported_together(db, tmp_path):
+    archive, names = tmp_path / "all.tar", "show databases like 'app%'"
+    empty = "drop database app; create database app; drop database app_queue;"
+    db.run("import", "shop", "-", given=MYSQL_8)
+    rows(db, "shop", RAILS)
+    db.run("export", "shop", str(archive))
+    db.run("import", "shop", str(archive), "--as", "copy")
+    check_shop(db, "copy")
+    assert rows(db, "copy", f"select * from waiting; {names}") == "🎉 app app_cache app_queue"
+
+    rows(db, "shop", "drop database app; create database app")
+    assert "already has tables" in db.attempt("import", "shop", str(archive)).err
+    assert rows(db, "shop", "select * from app_queue.jobs") == "🎉"
+    rows(db, "shop", empty)
+    damaged = archive.read_bytes().replace(b"INSERT INTO `jobs`", b"INSERT INTO `none`")
+    done = db.attempt("import", "shop", "-", given=damaged)
+    assert ("database app_queue:" in done.err, "changed nothing" in done.err) == (True, True)
+    assert (is_empty(db), rows(db, "shop", names)) == (True, "app app_cache")
+
+    db.run("import", "shop", str(archive), "--only", "app_queue")
+    assert rows(db, "shop", "select * from jobs") == "🎉"
+
+
+def test_an_export_waits_for_a_stalled_reader(db):
+    rows(db, "shop", "create table t select repeat('x', 1000) a from seq_1_to_100000")
+    start = db.cluster.dev.terminal.start
+    with start("db", "export", "shop", "-", stdout=subprocess.PIPE) as export:
+        export.stdout.read(1)
+        time.sleep(70)  # MariaDB's own limit is 60 s
+        assert export.stdout.read().count(b"x" * 1000) == 100_000
+        assert export.wait() == 0
 
 
 def test_a_failed_import_leaves_an_empty_database(db):

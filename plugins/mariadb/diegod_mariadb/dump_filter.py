@@ -1,113 +1,235 @@
-"""Removes from a dump what belongs to its old server. Pure.
+"""Adapts the statements of a dump to this server. Pure.
 
-The dump programs start each such statement on a new line. The filter changes only the start of a
-line that is outside all quotes, so it changes no row. It retains the numbers of the lines.
+It changes nothing inside quotes, so it changes no value. It retains the numbers of the lines.
 """
 
-import io
 import re
 from collections import Counter
 from collections.abc import Iterator
-from functools import partial
 
-from diegod.database_tools.api import ChunkReader, DatabaseToolError
-from diegod_mariadb.quotes import still_open
-from diegod_mariadb.sql import SYSTEM_DATABASES
+from diegod.database_tools.api import DatabaseToolError, peek
+from diegod_mariadb.collations import SourceCollations
+from diegod_mariadb.dump_ends import DumpEnds
+from diegod_mariadb.qualified_names import QualifiedNames
+from diegod_mariadb.sql import DATABASE, SYSTEM_DATABASES
+from diegod_mariadb.statements import (
+    COMMENT,
+    NAME,
+    PART_BYTES,
+    SPACE,
+    Gap,
+    Splitter,
+    token_pattern,
+    unquoted,
+)
 
-_PART_BYTES = 256 * 1024
-_NAME = rb"""(?:`(?:[^`]|``)*+`|'(?:[^']|'')*+'|"(?:[^"]|"")*+"|[\w$%.-]++)"""
-_START = rb"(?i)\s*+(?:/\*M?!\d++\s*+)?"
-_DEFINER = re.compile(
-    rb"(?i)(\s*+(?:CREATE|/\*M?!\d++)(?:\s|\*/|/\*M?!\d++|CREATE|OR REPLACE|ALGORITHM ?= ?\w++)*+)"
-    rb"DEFINER ?= ?%b(?:\(\)|@%b)?" % (_NAME, _NAME)
+#: A query after each statement prints this word, so the preceding warnings get their line.
+MARK = "diegod-statement"
+
+
+def _pattern(text: str) -> re.Pattern[bytes]:
+    """In the text, a space stands for any separator of words."""
+    parts = {b"NAME": NAME, b" ": rb"(?>(?:%b|%b)*)" % (SPACE, COMMENT)}
+    return re.compile(re.sub(rb"NAME| ", lambda x: parts[x[0]], f" {text}".encode()), re.I)
+
+
+_ACCOUNT = r"(?:(?:'[^']*+')+|[\w$%.-]++|NAME)"
+_CREATE = r"(?:CREATE|ALTER) (?:OR REPLACE )?(?:ALGORITHM = \w++ )?"
+_DEFINER = _pattern(rf"{_CREATE}(DEFINER = {_ACCOUNT}(?:\(\)|\s*+@\s*+{_ACCOUNT})?)")
+_CODE = _pattern(
+    rf"{_CREATE}(?:AGGREGATE )?(TRIGGER|PROCEDURE|FUNCTION|EVENT) (?:IF NOT EXISTS )?"
+    r"(?:NAME\.)?(NAME)"
 )
-_SKIPPED = re.compile(
-    _START
-    + rb"(?:(?P<databases>(?:CREATE|ALTER|DROP) (?:DATABASE|SCHEMA)\b|USE(?:`| (?!INDEX|KEY)))"
-    rb"|(?P<replication>SET (?:@@)?(?:SESSION[. ])?SQL_LOG_BIN|SET (?:@@)?GLOBAL[. ]GTID"
-    rb"|CHANGE (?:MASTER|REPLICATION)\b|(?:START|STOP) (?:SLAVE|REPLICA)\b)"
-    rb"|(?P<settings>SET (?:@@)?GLOBAL\b)"
-    rb"|(?P<privileges>(?:CREATE|ALTER|DROP) (?:USER|ROLE)\b|GRANT |REVOKE |FLUSH PRIVILEGES))"
+_TABLE = _pattern(r"(?:(CREATE) (?:OR REPLACE )?|ALTER )TABLE\b")
+_ROWS = _pattern(
+    r"(?:INSERT|REPLACE)\b (?:(?:LOW_PRIORITY|DELAYED|IGNORE|INTO)\b )*NAME(?:\.NAME)? "
+    r"(?:\((?: NAME ,?)*\) )?VALUES?\b"
 )
-_USE = re.compile(rb"(?i)\s*+USE ?(%b)" % _NAME)
-_DELIMITER = re.compile(rb"(?i)\s*+DELIMITER\s++(\S++)")
-_SQL_MODE = re.compile(_START + rb"SET (?:SESSION )?sql_mode\b")
-_TABLE = re.compile(_START + rb"CREATE (?:OR REPLACE )?TABLE\b")
-#: Each of the programs saves this variable at the start, and restores it at the end.
-_FRAME = re.compile(rb"/\*!40101 SET (@OLD_)?CHARACTER_SET_CLIENT=@(?:@|OLD_)CHARACTER_SET_CLIENT")
+_SET = _pattern(r"SET\b")
+_DATABASE = _pattern(
+    r"(?:(USE)\b|(?:CREATE|ALTER|DROP) (?:OR REPLACE )?(?:DATABASE|SCHEMA)\b) "
+    r"(?:IF (?:NOT )?EXISTS\b )?(?!(?:DEFAULT|CHARACTER|CHARSET|COLLATE)\b)(NAME)|ALTER DATABASE\b"
+)
+_SKIPPED = _pattern(
+    r"(?:(?P<replication>SET (?:@@)?(?:SESSION\.? )?SQL_LOG_BIN|SET (?:@@)?GLOBAL\.? GTID"
+    r"|CHANGE (?:MASTER|REPLICATION)\b|(?:START|STOP) (?:SLAVE|REPLICA)\b)"
+    r"|(?P<settings>SET (?:@@)?GLOBAL\b)"
+    r"|(?P<privileges>(?:CREATE|ALTER|DROP) (?:USER|ROLE)\b|GRANT\b|REVOKE\b|FLUSH PRIVILEGES))"
+)
+#: The header of mysqldump, and that of phpMyAdmin in any language.
+_NAME_IN_HEADER = re.compile(rb"(?:--|#) (?:(?:Host: .* )?Database: +(\S.*?)|[^:`]+: (`.+`))\s*$")
+_SQL_MODE = re.compile(rb"(?i)(?<![\w@])(?:@@)?sql_mode\s*+=")
+_FOUR_BYTE_CHARACTER = re.compile(rb"[\xf0-\xf4][\x80-\xbf]{3}")
+#: MariaDB ignores the comments for MySQL 5.7 and later. These have columns, values or protection.
+_MYSQL_CODE = rb"(?P<version>/\*!(?:507\d\d|80023|80016(?= ENCRYPTION='Y'))(?!\d))"
+#: InnoDB rejects these options, or has less space for a row with them.
+_TABLE_WORDS = _MYSQL_CODE + (
+    rb"|(?P<format>\bROW_FORMAT\s*+=\s*+)(?:FIXED|PAGE|COMPACT|REDUNDANT)\b"
+    rb"|(?P<block>\bKEY_BLOCK_SIZE\s*+=\s*+)\d++"
+    rb"|\bENGINE[\s=]++[`'\"]?(?P<engine>MRG_MyISAM|MERGE|FEDERATEDX?|CONNECT|SPIDER|SPHINX"
+    rb"|OQGRAPH|BLACKHOLE|S3)\b"
+)
+#: With NO_ENGINE_SUBSTITUTION, a table of another engine is an error, also in stored code. Without
+#: the notes, rounding is silent. Without the checks, INSERT IGNORE can silently lose all rows.
+_SESSION = (
+    b"SET sql_mode = regexp_replace(@@sql_mode, 'TRADITIONAL|NO_ENGINE_SUBSTITUTION', ''), "
+    b"sql_notes = 1, unique_checks = 1"
+)
+#: Many programs declare utf8, which has three bytes, and then write four.
+_WIDEN = (
+    b"SET @diegod_client = @@character_set_client, @diegod_collation = @@collation_connection, "
+    b"character_set_client = replace(@@character_set_client, 'mb3', 'mb4'), "
+    b"character_set_connection = replace(@@character_set_connection, 'mb3', 'mb4')"
+)
+_NARROW = b"SET character_set_client = @diegod_client, collation_connection = @diegod_collation"
+#: Only an empty or a padded string explains a harmless warning about a truncated value.
+_STRING_END = re.compile(rb"([' ])'(?=\s*+[,)])")
 _NOT_IMPORTED = (*SYSTEM_DATABASES, "phpmyadmin")
 
 
 class DumpFilter:
-    def __init__(self, only: str = "") -> None:
+    def __init__(self, dump: Iterator[bytes], only: str = "", target: str = DATABASE) -> None:
+        head, self._dump = peek(dump, PART_BYTES)
         self.skipped: Counter[str] = Counter()
+        self.marks = 0
+        self.names = QualifiedNames(target)
+        self.collations = SourceCollations(head)
         self._only = only
-        self._databases: list[str] = []  # of the USE statements
+        self._splitter, self._ends = Splitter(), DumpEnds()
+        self._databases: dict[str, None] = {}  # of the USE statements
+        self._current = ""  # the name of the last one, or that in the header
         self._loaded = ""  # the database whose tables are imported
-        self._is_wanted = True
-        self._delimiter = b";"
-        self._has_escapes = True
-        self._is_complete = True
+        self._is_wanted, self._is_wide = True, False
+        #: These describe the current statement.
+        self._is_sent = self._is_set = self._has_rows = False
+        self._string_ends: Counter[bytes] = Counter()
 
-    def filtered(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
-        """Yield the script. Raises DatabaseToolError if it is truncated, or is ambiguous."""
-        file = io.BufferedReader(ChunkReader(chunks), _PART_BYTES)
-        output, opened, starts_line, is_skipped = bytearray(), b"", True, False
-        for part in iter(partial(file.readline, _PART_BYTES), b""):
-            is_outside = starts_line and not opened
-            opened = still_open(opened + part, has_escapes=self._has_escapes)
-            starts_line = part.endswith(b"\n")
-            line = part[:-2] + b"\n" if part.endswith(b"\r\n") and not opened else part
-            if is_outside:
-                is_skipped = self._is_skipped(line, continues=bool(opened))
-                if definer := None if is_skipped else _DEFINER.match(line):
-                    self.skipped["definers"] += 1
-                    line = definer[1] + line[definer.end() :]
-            output += b"\n" * starts_line if is_skipped else line
-            if len(output) >= _PART_BYTES:
+    def script(self) -> Iterator[bytes]:
+        """Raises DatabaseToolError if the dump is truncated or ambiguous, or cannot work here."""
+        output = bytearray(self._ended(self.collations.session_statement(), _SESSION))
+        for each in self._splitter.split(self._dump):
+            if isinstance(each, Gap):
+                self._read_comment(each.text)
+                output += each.text if each.is_command else _newlines(each.text)
+                continue
+            text = self._start(each.text) if each.is_first else each.text
+            output += text if self._is_sent else _newlines(text)
+            self._string_ends.update(_STRING_END.findall(text))
+            if each.is_last and self._is_sent:
+                output += self._finish()
+            if len(output) >= PART_BYTES:
                 yield bytes(output)
                 output.clear()
         self._check_end()
         # A script that has turned autocommit off would otherwise lose its last rows.
-        yield bytes(output) + b"\n%b\nCOMMIT%b\n" % (self._delimiter, self._delimiter)
+        changes = self.collations.changes(self._loaded or self._current)
+        yield bytes(output) + self._ended(b"COMMIT", b"UNLOCK TABLES", *changes) + b"\n"
 
-    def _is_skipped(self, line: bytes, *, continues: bool) -> bool:
-        if frame := _FRAME.match(line):
-            self._is_complete = not frame[1]
-        elif delimiter := _DELIMITER.match(line):
-            self._delimiter = delimiter[1]
-            return False
-        elif _SQL_MODE.match(line):
-            self._has_escapes = b"NO_BACKSLASH_ESCAPES" not in line.upper()
-        elif _TABLE.match(line) and self._is_wanted and self._databases:
-            self._claim(self._databases[-1])
-        elif (found := _SKIPPED.match(line)) and self._is_one_statement(line, continues):
-            self.skipped[found.lastgroup or ""] += 1
-            if use := _USE.match(line):
-                self._use(use[1].decode(errors="replace").strip('`"').replace("``", "`"))
+    def _ended(self, *statements: bytes) -> bytes:
+        return b"".join(b"%b %b " % (each, self._splitter.delimiter) for each in statements)
+
+    def _read_comment(self, text: bytes) -> None:
+        self._ends.read_comment(text, self._splitter.line)
+        if not self._current and (header := _NAME_IN_HEADER.match(text)):
+            self._current = unquoted(header[1] or header[2])
+
+    def _start(self, text: bytes) -> bytes:
+        """Return the adapted start of a statement, after the statements that prepare it."""
+        rows = _ROWS.match(text)
+        self._is_set, self._has_rows = bool(_SET.match(text)), bool(rows)
+        self._string_ends.clear()
+        if self._is_set:
+            self._ends.read_set(text, self._splitter.line)
+        self._is_sent = bool(rows or (text and not self._is_skipped(text))) and self._is_wanted
+        if not self._is_sent:
+            return text
+        if self._is_set and _SQL_MODE.search(text):
+            self._splitter.has_escapes = b"NO_BACKSLASH_ESCAPES" not in text.upper()
+        is_wide = bool(rows or (_FOUR_BYTE_CHARACTER.search(text) and not self._is_set))
+        before = [_WIDEN if is_wide else _NARROW] * (is_wide != self._is_wide)
+        self._is_wide = is_wide
+        if rows:
+            values = text[rows.end() :]
+            values = self._edited(values, _MYSQL_CODE) if b"/*!" in values else values
+            return self._ended(*before) + self._renamed(rows[0]) + values
+        text, table = self._without_definer(text), _TABLE.match(text)
+        if code := _CODE.match(text):
+            what = f"the {code[1].decode().lower()} {unquoted(code[2])}"
+            text = self._renamed(text, f"{what} at line {self._splitter.line}")
+        else:
+            text = self._renamed(text)
+        if table and table[1]:
+            self._claim()
+            before += self.collations.before_table(self._current, text)
+        elif code:
+            before += self.collations.changes(self._current)
+        return self._ended(*before) + (self._edited(text, _TABLE_WORDS) if table else text)
+
+    def _finish(self) -> bytes:
+        self.marks += 1
+        empty, padded = self._string_ends[b"'"], self._string_ends[b" "]
+        mark = (
+            f"SELECT '{MARK}', {self._splitter.line}, {self._has_rows}, {empty}, {padded}".encode()
+        )
+        return self._splitter.delimiter + b" " + self._ended(mark, *[_SESSION] * self._is_set)
+
+    def _is_skipped(self, text: bytes) -> bool:
+        if database := _DATABASE.match(text):
+            self.skipped["databases"] += 1
+            name = unquoted(database[2]) if database[2] else self._current
+            self.collations.declare(name, text[database.end() :])
+            self._current = self._current or name
+            if database[1]:
+                self._databases[name], self._current = None, name
+                self._is_wanted = name == self._only if self._only else name not in _NOT_IMPORTED
             return True
-        return not self._is_wanted
+        if found := _SKIPPED.match(text):
+            self.skipped[found.lastgroup or ""] += 1
+        return bool(found)
 
-    def _is_one_statement(self, line: bytes, continues: bool) -> bool:
-        """In the body of a routine, a statement has another end, and must remain."""
-        if continues:  # a list of GTIDs has several lines
-            return self._delimiter == b";" and b"GTID_PURGED" in line
-        before, delimiter, after = line.partition(self._delimiter)
-        return bool(delimiter) and not after.strip() and not still_open(before + b"\n")
+    def _without_definer(self, text: bytes) -> bytes:
+        if not (definer := _DEFINER.match(text)):
+            return text
+        self.skipped["definers"] += 1
+        return text[: definer.start(1)] + _newlines(definer[1]) + text[definer.end() :]
 
-    def _use(self, name: str) -> None:
-        self._databases.append(name)
-        self._is_wanted = name == self._only if self._only else name not in _NOT_IMPORTED
+    def _renamed(self, text: bytes, code: str = "") -> bytes:
+        old = (self._current, self._only)
+        return self.names.renamed(text, old, code, self._splitter.has_escapes)
 
-    def _claim(self, name: str) -> None:
-        if self._loaded not in ("", name):
-            why = f"the dump has several databases, such as {self._loaded} and {name}"
+    def _edited(self, text: bytes, words: bytes) -> bytes:
+        def replacement(found: re.Match[bytes]) -> bytes:
+            match found.lastgroup:
+                case "version":
+                    return b"/*!"
+                case "format":
+                    return found["format"] + b"DYNAMIC"
+                case "block" if b"COMPRESSED" not in text.upper():
+                    return found["block"] + b"0"
+                case "engine":
+                    raise DatabaseToolError(
+                        f"the table at line {self._splitter.line} has the engine "
+                        f"{found['engine'].decode()}, which does not store its own rows. All "
+                        "tables use InnoDB here, so convert it, or replace it with a view"
+                    )
+            return found[0]
+
+        return token_pattern(words, self._splitter.has_escapes).sub(replacement, text)
+
+    def _claim(self) -> None:
+        if not self._databases:
+            return
+        if self._loaded not in ("", self._current):
+            why = f"the dump has several databases, such as {self._loaded} and {self._current}"
             raise DatabaseToolError(f"{why}. Select one with --only")
-        self._loaded = name
+        self._loaded = self._current
 
     def _check_end(self) -> None:
-        if not self._is_complete:
-            raise DatabaseToolError("the dump is truncated. Create or download it again")
+        self._ends.check()
         if self._only and self._databases and self._only not in self._databases:
-            names = ", ".join(dict.fromkeys(self._databases))
+            names = ", ".join(self._databases)
             raise DatabaseToolError(f"the dump has no database {self._only}. It has: {names}")
+
+
+def _newlines(text: bytes) -> bytes:
+    return b"\n" * text.count(b"\n")

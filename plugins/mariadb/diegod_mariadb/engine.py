@@ -19,7 +19,8 @@ printf '[client]\\nsocket={SOCKET}\\ndefault-character-set=utf8mb4\\n' >"$root/e
 #: It reads one snapshot, and blocks no writes.
 _DUMP = (
     *("mariadb-dump", "--single-transaction", "--routines", "--events", "--dump-history"),
-    "--max-allowed-packet=1G",
+    # The import can check 65,535 warnings of a statement, and each generated value causes one.
+    *("--max-allowed-packet=1G", "--net-buffer-length=128K"),
 )
 _VARIABLES = {
     "DB_HOST": "host",
@@ -62,7 +63,7 @@ MARIADB = DatabaseEngine(
     script_before_packages=_BEFORE_PACKAGES,
     script_after_packages=_AFTER_PACKAGES,
     tools="diegod_mariadb.tools",
-    tools_version=1,
+    tools_version=2,
     port=3306,
     variable="DATABASE_URL",
     url="mysql://{role}:{password}@{address}/" + DATABASE,

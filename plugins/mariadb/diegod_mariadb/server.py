@@ -9,6 +9,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from diegod.database_tools import api
+from diegod_mariadb import collations
 from diegod_mariadb.importing import START_STATEMENTS, remove_unfinished_import
 from diegod_mariadb.roles import start_statements
 from diegod_mariadb.settings import OVERHEAD_MB, server_options
@@ -30,13 +31,16 @@ def prepare() -> list[str]:
     _TEMPORARY.mkdir()
     if not _DATA.exists():
         _initialize()
+    settings = api.listed_settings()
+    _check_table_names(settings)
     # The server runs this file before it accepts connections, and exits if a statement fails.
     statements = [OWN_SESSION, f"create database if not exists {DATABASE}"]
     statements += [*start_statements(api.stored_passwords()), *START_STATEMENTS]
+    statements += collations.start_statements(settings)
     api.write_file(f"{api.RUNTIME}/start.sql", "".join(f"{each};\n" for each in statements))
     return [
         *_SERVER,
-        *server_options(api.memory_limit_mb(), api.listed_settings()),
+        *server_options(api.memory_limit_mb(), settings),
         *(f"--datadir={_DATA}", f"--tmpdir={_TEMPORARY}", f"--socket={SOCKET}"),
         *(f"--init-file={api.RUNTIME}/start.sql", f"--pid-file={api.RUNTIME}/mariadb.pid"),
     ]
@@ -80,6 +84,7 @@ def measure() -> dict[str, Any]:
 
 def check_settings(settings: Mapping[str, str], memory_mb: int) -> None:
     """Let the server's program parse the options. It reports a value that it would change."""
+    _check_table_names(settings)
     with TemporaryDirectory(dir=_TEMPORARY) as empty:
         options = (*server_options(memory_mb, settings), f"--datadir={empty}")
         output = api.run("sh", "-c", '"$@" 2>&1 || true', "sh", *_SERVER, *options, "--help", "-v")
@@ -92,3 +97,15 @@ def check_settings(settings: Mapping[str, str], memory_mb: int) -> None:
     # The program checks a time zone only when it starts.
     if zone := settings.get("default_time_zone"):
         query(f"set time_zone = {literal(zone)}")
+
+
+def _check_table_names(settings: Mapping[str, str]) -> None:
+    """With this setting, the server cannot open a file whose name has a capital letter."""
+    if settings.get("lower_case_table_names") != "1":
+        return
+    for file in _DATA.glob(f"{DATABASE}*/*.frm"):
+        if not (name := f"{file.parent.name}.{file.stem}").islower():
+            raise api.DatabaseToolError(
+                f"lower_case_table_names=1 would hide {name}. Rename it to lower case, or import "
+                "an export into a new database that has the setting"
+            )

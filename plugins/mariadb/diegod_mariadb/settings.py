@@ -16,6 +16,7 @@ _ACCEPTED = """
     innodb_buffer_pool_size innodb_log_file_size innodb_log_buffer_size innodb_io_capacity*
     innodb_lock_wait_timeout innodb_print_all_deadlocks innodb_snapshot_isolation
     innodb_strict_mode innodb_ft_*_token_size innodb_ft_enable_stopword innodb_stats_*
+    lower_case_table_names
     """
 _FIXED = {
     "skip_name_resolve": "ON",
@@ -33,6 +34,7 @@ _DEFAULTS = {
     "innodb_snapshot_isolation": "OFF",  # apps for MySQL do not expect its error 1020
     "event_scheduler": "ON",
     "max_allowed_packet": "64M",
+    "net_write_timeout": "28800",  # mariadb-dump cannot raise it, and its reader can stall
     "innodb_log_file_size": "48M",
     "innodb_log_buffer_size": "4M",
     "key_buffer_size": "64K",
@@ -45,6 +47,8 @@ _DEFAULTS = {
 def setting_objection(name: str, value: str) -> str:
     if "-" in name:
         return f"write it as {name.replace('-', '_')}"
+    if name == "lower_case_table_names" and value not in ("0", "1"):
+        return "use 0 or 1"
     if any(fnmatchcase(name, each) for each in _ACCEPTED.split()):
         return ""
     return (

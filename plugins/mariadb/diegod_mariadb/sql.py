@@ -20,3 +20,12 @@ def query(script: str) -> list[list[str]]:
 
 def literal(text: str) -> str:
     return "'" + text.replace("\\", "\\\\").replace("'", "''").replace("\n", "\\n") + "'"
+
+
+def quoted_name(name: str) -> str:
+    return "`" + name.replace("`", "``") + "`"
+
+
+def is_own_database(name: str) -> bool:
+    """Return whether a binding can use it."""
+    return name == DATABASE or name.startswith(f"{DATABASE}_")
