@@ -23,8 +23,10 @@ echo force-unsafe-io >>/etc/dpkg/dpkg.cfg.d/diegod
 sh /diegod/scripts/apt.sh
 
 version=$(dpkg-query --show --showformat '${source:Upstream-Version}' "${packages%% *}")
-[ "${version%%.*}" = "$major" ] ||
-    fail 1 "the package mirror has $engine $version, but the database needs version $major"
+case $version in
+"$major" | "$major"[!0-9]*) ;;
+*) fail 1 "the package mirror has $engine $version, but the database needs version $major" ;;
+esac
 . /diegod/scripts/after_packages.sh
 cp /etc/passwd /etc/group "$root/etc"
 echo "$data_format" >"$root$format_file"
