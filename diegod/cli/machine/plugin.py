@@ -48,8 +48,8 @@ NewKindArgument = Annotated[
     str,
     typer.Argument(
         metavar="KIND",
-        help="Plugin kind: backend, check, strategy, filter, volume-driver, route-emitter or "
-        "builder.",
+        help="Plugin kind: backend, check, strategy, filter, volume-driver, route-emitter, builder "
+        "or database-engine.",
     ),
 ]
 NewNameArgument = Annotated[str, typer.Argument(metavar="NAME", help="Name of the new plugin.")]

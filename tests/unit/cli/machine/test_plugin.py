@@ -3,6 +3,7 @@
 import json
 
 from diegod.cli.machine.plugin import _settings
+from diegod.plugins.registry import KINDS
 from tests.unit.cli.conftest import Run
 
 
@@ -25,3 +26,8 @@ def test_plugin_settings_are_parsed_as_json_or_text_and_can_be_nested() -> None:
 def test_a_setting_without_a_value_is_rejected(run: Run) -> None:
     done = run("plugin", "check", "exec", "--setting", "preloaded")
     assert "--setting preloaded: expected KEY=VALUE" in done.err
+
+
+def test_the_help_of_new_lists_every_kind(run: Run) -> None:
+    text = "".join(run("plugin", "new", "--help").out.decode().split())
+    assert [each for each in KINDS.values() if each not in text] == []
