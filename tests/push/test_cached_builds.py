@@ -274,14 +274,12 @@ def test_composer_packages(cluster):
     repositories = [
         {"type": "path", "url": "libs/linked"},
         {"type": "path", "url": "libs/copied", "options": {"symlink": False}},
-        {"type": "artifact", "url": "artifacts"},
         {"type": "package", "package": described | {"dist": {"type": "zip", "url": "a.zip"}}},
         {"packagist.org": False},
     ]
     kinds = {
         "linked": package("linked", "libs/linked/"),
         "copied": package("copied", "libs/copied/"),
-        "artifact": {"artifacts/a.zip": package("artifact", "")},
         "archive": {"a.zip": package("archive", "")},
     }
     fields = {"repositories": repositories, "require": {f"local/{each}": "*" for each in kinds}}

@@ -16,17 +16,19 @@ install_gems() {
     fi
     [ -z "$is_locked" ] || export BUNDLE_FROZEN=true
     # A removed gem passes the check, but must not remain in the image.
-    # The installation also creates the commands of the gems that have a path.
+    gemspecs=$(checksums -name '*.gemspec')
     inputs=$({
-        checksums -name 'Gemfile*' -o -name 'gems.rb' -o -name gems.locked -o -name '*.gemspec'
-        find . -name node_modules -prune -o -path './*/bin/*' -print -o -path '*/exe/*' -print | LC_ALL=C sort
+        checksums -name 'Gemfile*' -o -name gems.rb -o -name gems.locked
+        echo "$gemspecs"
     } | digest)
-    if [ "$inputs" = "$(cat "$bundle/inputs" 2>/dev/null)" ] && bundle check >/dev/null 2>&1; then
+    # For a gem in the source, only an installation creates the commands and makes them executable.
+    if [ -n "$gemspecs" ]; then set -- install --local --no-cache; else set -- check; fi
+    if [ "$inputs" = "$(cat "$bundle/inputs" 2>/dev/null)" ] && bundle "$@" >/dev/null 2>&1; then
         step "Reusing the gems of the previous build"
         return
     fi
     step "Installing gems from $gemfile"
-    bundle install || fail $? "Bundler cannot install the gems. If $gemfile has changed, run: bundle install"
+    bundle install --no-cache || fail $? "Bundler cannot install the gems. If $gemfile has changed, run: bundle install"
     bundle clean
     rm -rf "$bundle"/ruby/*/cache
     ln -sfn "$(cd "$bundle" && echo ruby/*)" "$bundle/current"
