@@ -283,6 +283,7 @@ def test_composer_packages(cluster):
         "archive": {"a.zip": package("archive", "")},
     }
     fields = {"repositories": repositories, "require": {f"local/{each}": "*" for each in kinds}}
+    fields["config"] = {"autoloader-suffix": "Same"}  # the default is random
     app = Comparison(cluster, "same-composer", "php vendor/autoload.php")
     app.write({"index.php": "", ".php-version": "8.2", "composer.json": json.dumps(fields)})
     app.check(kinds)
