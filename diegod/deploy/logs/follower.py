@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from heapq import merge
 from struct import Struct
@@ -14,7 +14,7 @@ from diegod.deploy.logs.containers import FoundLogs, LoggedContainer
 from diegod.deploy.logs.scopes import LogScope
 from diegod.deploy.logs.selection import LineFilter, LogSelection
 from diegod.models.errors import DomainError, Reason
-from diegod.models.timestamps import nanoseconds
+from diegod.models.timestamps import NS_PER_S, nanoseconds
 from diegod.v1.record_pb2 import ActualLrp, Change, Task
 from diegod.v1.stream_pb2 import LogChunk, RetainedLog
 
@@ -25,7 +25,7 @@ _CONCURRENT_READS_MAX = 16
 #: Longer logs are buffered in a temporary file.
 _MEMORY_BYTES = 4 << 20
 _SIZE = Struct(">I")
-_RETRY_S = 0.5
+_RETRY_S, _SLOWER_AFTER_FAILURE = 0.5, 4
 #: How long after the end of a period its last lines may still arrive.
 _LAST_LINES_S = 1.0
 
@@ -108,7 +108,8 @@ class LogFollower:
         tail = self.selection.tail if task.cell_id else None
         async for task in self.client.tasks.follow(task.task_guid):  # noqa: B020
             if task.cell_id:
-                await self._copy(name, task, tail)
+                with closing(self.open_writer(name)) as writer:
+                    await self._stream(name, task, writer.write, follow=True, tail=tail)
                 break
         return task
 
@@ -138,19 +139,35 @@ class LogFollower:
                 return
 
     async def _follow_instance(self, name: str, row: ActualLrp, tail: int | None) -> None:
-        """Follow an instance's log, waiting for as long as its cell pulls the image."""
-        while True:
-            is_last_try = row.instance_guid not in self._starting
-            if await self._copy(name, row, tail) or is_last_try:
-                return
-            await asyncio.sleep(_RETRY_S)
+        """Follow an instance's log for as long as the instance is starting or running.
 
-    async def _copy(self, name: str, container: LoggedContainer, tail: int | None) -> bool:
-        writer = self.open_writer(name)
-        try:
-            return await self._stream(name, container, writer.write, follow=True, tail=tail)
-        finally:
-            writer.close()
+        Its cell may still pull the image, or may be unreachable for a while.
+        """
+        writer, problem = _ResumingWriter(self.open_writer(name)), ""
+        with closing(writer):
+            while True:
+                is_last_try = row.instance_guid not in self._starting
+                selection = writer.remainder(replace(self.selection, tail=tail))
+                try:
+                    await read_log(
+                        self.caller,
+                        self.client,
+                        row,
+                        selection,
+                        writer.write,
+                        follow=True,
+                        prefix=f"{name}: ",
+                    )
+                    return
+                except DomainError as error:
+                    if error.reason is Reason.PERMISSION_DENIED:
+                        raise
+                    if error.reason is not Reason.RESOURCE_NOT_FOUND and error.message != problem:
+                        self.caller.warn(f"{name}: {(problem := error.message)}")
+                if is_last_try:
+                    self.incomplete += bool(problem)
+                    return
+                await asyncio.sleep(_RETRY_S * (_SLOWER_AFTER_FAILURE if problem else 1))
 
     async def _stream(
         self,
@@ -216,6 +233,30 @@ def _had_output(container: LoggedContainer, selection: LogSelection) -> bool:
     if isinstance(container, Task) and selection.is_search:
         return nanoseconds(container.completed_at) > selection.period.since_ns
     return isinstance(container, RetainedLog)
+
+
+@dataclass
+class _ResumingWriter:
+    """Writes each chunk once, although a later read repeats the last second of an earlier one."""
+
+    writer: LogWriter
+    _last_ns: int = 0
+    _written_ns: int = -1  # up to this time, by the earlier reads
+
+    def remainder(self, selection: LogSelection) -> LogSelection:
+        """Return the selection for the next read."""
+        if not self._last_ns:
+            return selection
+        self._written_ns = self._last_ns
+        return replace(selection, tail=None, since=self._last_ns // NS_PER_S)
+
+    def write(self, chunk: LogChunk) -> None:
+        if (at_ns := nanoseconds(chunk.at)) > self._written_ns:
+            self._last_ns = max(self._last_ns, at_ns)
+            self.writer.write(chunk)
+
+    def close(self) -> None:
+        self.writer.close()
 
 
 @dataclass(frozen=True)

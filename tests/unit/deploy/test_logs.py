@@ -101,6 +101,36 @@ async def test_a_new_instance_is_followed_from_its_first_line_even_if_it_is_late
     assert written == [b"old@0", b"new@0"]
 
 
+@pytest.mark.parametrize("delivered", [0, 2])
+async def test_following_continues_after_a_cell_was_missing(written, capsys, delivered):
+    client, lines = (
+        Client(),
+        [LogChunk(data=b"%d" % n, at={"seconds": 9, "nanos": n}) for n in (1, 2, 3)],
+    )
+    attempts, is_over = iter([delivered, delivered, None]), asyncio.Event()
+
+    class FailingLogs(Logs):
+        async def __aiter__(self):
+            for each in lines[: (count := next(attempts))]:
+                yield each
+            if count is not None:
+                raise DomainError(Reason.CELL_MISSING, "its cell is missing")
+            is_over.set()
+
+    async def watch(request):
+        row = an_instance(0, instance_guid="old")
+        yield WatchReply(
+            rows=[Change(desired_lrp=an_lrp_row()), Change(actual_lrp=row)], rows_end=True
+        )
+        await asyncio.wait_for(is_over.wait(), 5)
+        yield WatchReply(changes=[Change(verb=Change.REMOVED, desired_lrp=an_lrp_row())])
+
+    client.watch, client.logs = watch, lambda *_, **__: FailingLogs(client, "old", 0)
+    await a_follower(client, written, tail=5).follow([LrpScope("web")])
+    assert written == [b"1", b"2", b"3"]
+    assert capsys.readouterr().err.count("its cell is missing") == 1
+
+
 async def test_following_an_instance_without_a_log_stops_when_its_lrp_is_removed(written):
     client = Client(missing={"new": float("inf")})
     await a_follower(client, written).follow([LrpScope("web")])
