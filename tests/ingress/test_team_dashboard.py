@@ -129,6 +129,7 @@ async def test_a_user_signs_in_finds_a_crashing_release_and_rolls_it_back(team, 
 async def test_a_read_only_user_cannot_run_actions(team, tab):
     run_service(team, "shown", "shop")
     await team.sign_in(tab, "rita", "lrp/shown")
+    await tab.shows("main", "Live.", within_s=WAIT_S)  # the sign-in and the page take most time
     await tab.shows(".logs", "started with")
     assert await tab.value("document.querySelectorAll('[aria-label=Actions] button').length") == 0
     cookie = team.cookie(team.proof_of("rita"))
