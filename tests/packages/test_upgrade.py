@@ -21,6 +21,7 @@ from tests.packages.pages import follow
 from tests.packages.releases import (
     FORMAT_3_COMMIT,
     FORMAT_6_COMMIT,
+    FORMAT_7_COMMIT,
     PREVIOUS_RELEASE,
     package_of,
     with_version,
@@ -34,6 +35,9 @@ PAGE = "docs/howto/upgrade.md"
 NEXT = "99.0.0"
 RUN = "diegod upgrade run diegod_*.deb"
 WEB = "diegod lrp run web -n 3 --port 8080 --check http:8080 {} -- httpd -f -p 8080 -h /www"
+_SQL = ("create table notes as select 'retained' as note;", "select note from notes;")
+#: The statements that write to a database of each engine, and that read it.
+ENGINES = {"postgres": _SQL, "mariadb": _SQL, "valkey": ("set note retained\n", "get note\n")}
 
 
 @pytest.fixture(scope="module")
@@ -139,6 +143,39 @@ def test_an_upgrade_names_a_valkey_server_of_0_5_until_it_is_repaired(site, pack
     m1.cut_power()
     m1 = site.boot("m1", 1)
     wait_for_output(m1, "diegod db shell jobs -- lrange queue 0 -1", "first\nsecond\nthird")
+
+
+def test_a_database_of_each_engine_survives_an_upgrade_from_0_6(site, package, tmp_path):
+    def contents():
+        return [m1.run(f"diegod db shell {x}", input=y).stdout for x, (_, y) in ENGINES.items()]
+
+    def containers():
+        shown = (json.loads(m1.run(f"diegod lrp show {x} -o json").stdout) for x in ENGINES)
+        return [each["instances"][0]["instance_guid"] for each in shown]
+
+    (source := tmp_path / "source").mkdir()
+    site.layers = layers_with(package_of(FORMAT_7_COMMIT, source), tmp_path)
+    m1 = site.boot("m1", 1, data_mb=8000)
+    site.allow_ssh(m1, m1)
+    shutil.copy(package, m1.path("/root"))
+    with ExitStack() as stack:
+        settings = app_sources.start_registry(stack, site, tmp_path, [BASE_IMAGE])
+        app_sources.add_settings(m1, settings)
+        m1.run(f"diegod init prod --host {m1.address}")
+        app_sources.start_debian_mirror(site, m1)
+        for engine, (write, _) in ENGINES.items():
+            m1.run(f"diegod db create {engine} --engine {engine} -m 256", timeout_s=600)
+            m1.run(f"diegod db shell {engine}", input=write)
+        wait_for_health(m1)
+        rows, before = contents(), containers()
+        assert all("retained" in each for each in rows)
+
+        m1.run(f"{RUN} --stable-for 5s", timeout_s=600)
+        assert (versions(m1), contents(), containers()) == ([__version__], rows, before)
+        for engine in ENGINES:
+            m1.run(f"diegod db update {engine}", timeout_s=600)
+    assert contents() == rows
+    wait_for_health(m1)
 
 
 def test_an_upgrade_from_format_3_under_load_loses_no_request(site, old_layers, package):
