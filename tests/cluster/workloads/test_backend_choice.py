@@ -117,8 +117,8 @@ def test_a_service_keeps_its_backend_and_its_volume_through_restarts(cluster, ea
 
 
 def test_an_app_gets_one_writer_for_its_volume_unless_it_needs_no_locks(cluster, tmp_path):
-    def assert_rejected(done):
-        assert (done.status, "files:/PATH:no-locks" in done.err) == (4, True), done.shown
+    def assert_rejected(done, status=4):
+        assert (done.status, "files:/PATH:no-locks" in done.err) == (status, True), done.shown
         assert "compiling" not in done.err
 
     app, flags = PushedApp(cluster, tmp_path / "locks"), ("--backend", "gvisor", "-m", "64")
@@ -127,7 +127,7 @@ def test_an_app_gets_one_writer_for_its_volume_unless_it_needs_no_locks(cluster,
     app.write("Procfile", "web: ./serve\nrelease: true")
     app.push(*flags, "-v", "files:/data").succeeded()
     assert_rejected(app.push())
-    assert_rejected(app.run("app", "run", "locks", "--", "true"))
+    assert_rejected(app.run("app", "run", "locks", "--", "true"), 125)
     assert_rejected(app.run("app", "scale", "locks", "web=2"))
     assert_rejected(app.run("app", "schedule", "locks", "job", "--cron", "@daily", "--", "true"))
     app.run("app", "stop", "locks").succeeded()
@@ -139,6 +139,19 @@ def test_an_app_gets_one_writer_for_its_volume_unless_it_needs_no_locks(cluster,
     app.run("app", "run", "locks", "--", "true").succeeded()
     assert "file lock" not in app.run("status").out
     app.remove()
+
+
+def test_two_compose_services_share_a_directory_only_without_locks(cluster, tmp_path):
+    def up(options):
+        service = f"{{image: 'shell:1', command: sleep 600, runtime: runsc, volumes: [{options}]}}"
+        file.write_text(f"name: {DOMAIN}\nservices: {{one: {service}, two: {service}}}")
+        return cluster.operator.run("compose", "-f", str(file), "up", "-d")
+
+    file = tmp_path / "compose.yaml"
+    rejected = up("'./data:/data'")
+    assert (rejected.status, "x-no-locks" in rejected.err) == (4, True), rejected.shown
+    up("{type: bind, source: ./data, target: /data, x-no-locks: true}").succeeded()
+    cluster.operator.run("compose", "-f", str(file), "down").succeeded()
 
 
 def test_a_compose_service_with_the_runtime_runsc_runs_under_gvisor(cluster, tmp_path):

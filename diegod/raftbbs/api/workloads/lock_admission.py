@@ -25,6 +25,7 @@ from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import App, Cell, DesiredLrp, Task, TaskSchedule
 
 _Row = DesiredLrp | Task | TaskSchedule
+_WITH_WRITERS = ("desire_lrp", "scale_lrp", "control_lrp", "desire_schedule", "update_app")
 _ALARMS_MAX = 10
 _ROWS_A_TURN = 500
 
@@ -59,9 +60,7 @@ class LockAdmission:
     @asynccontextmanager
     async def admitted(self, handle: MemberReader, command: Command) -> AsyncIterator[None]:
         """Check a command that the block submits. The next writer's check waits for the block."""
-        with handle.state() as state:
-            is_checked = _is_checked(state, command)
-        if not is_checked:
+        if not _is_checked(handle, command):
             yield
             return
         async with self._turn:
@@ -73,10 +72,8 @@ async def admit_in_stream(
     handle: MemberReader, command: Command, earlier: MutableSequence[Task]
 ) -> None:
     """Check a task of a stream. `earlier` collects the stream's writers, which may be in flight."""
-    if writes_volumes(command.desire_task.task.needs):
+    if _is_checked(handle, command):
         with handle.state() as state:
-            if not _is_checked(state, command):
-                return
             earlier[:] = [x for x in earlier if state.tombstone(x.task_guid) is None]
         await _admit(handle, command, earlier)
         earlier.append(command.desire_task.task)
@@ -100,8 +97,14 @@ async def lock_alarms(state: StateView, domains: Sequence[str]) -> list[Alarm]:
     ][:_ALARMS_MAX]
 
 
-def _is_checked(state: StateView, command: Command) -> bool:
-    return _written_row(state, command) is not None and LockCheck([*state.scan(Cell)]).is_needed
+def _is_checked(handle: MemberReader, command: Command) -> bool:
+    """Only the leader checks. Most commands need no read of the state."""
+    kind = command.WhichOneof("command")
+    is_possible = kind in _WITH_WRITERS or writes_volumes(command.desire_task.task.needs)
+    if not (is_possible and handle.member.leadership.leads):
+        return False
+    with handle.state() as state:
+        return _written_row(state, command) is not None and LockCheck([*state.scan(Cell)]).is_needed
 
 
 async def _admit(handle: MemberReader, command: Command, in_flight: Sequence[Task] = ()) -> None:

@@ -33,13 +33,13 @@ def kinds(service: ComposeService) -> dict[str, str | None]:
 def test_options_reach_the_definition_and_survive_an_export(tmp_path: Path) -> None:
     compose = web(
         "tmpfs: ['/run:exec,mode=0770,uid=101,gid=7,size=2m,ro'], volumes: ['data:/a:nocopy', "
-        "{type: volume, source: data, target: /b, volume: {subpath: public}}, "
+        "{type: volume, source: data, target: /b, volume: {subpath: public}, x-no-locks: true}, "
         "{type: tmpfs, target: /c, tmpfs: {mode: 0700}}]"
     )
     run = Tmpfs(size_mb=2, mode="0770", executable=True, uid=101, gid=7)
     expected = [
         VolumeMount(path="/a", volume="shop_data", no_copy=True),
-        VolumeMount(path="/b", volume="shop_data", subpath="public"),
+        VolumeMount(path="/b", volume="shop_data", subpath="public", no_locks=True),
         VolumeMount(path="/c", tmpfs=Tmpfs(mode="0700")),
         VolumeMount(path="/run", tmpfs=run, read_only=True),
     ]
