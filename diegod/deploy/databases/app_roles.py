@@ -5,10 +5,11 @@ repeated, and no app has the password of an incomplete role.
 """
 
 import json
+from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
-from diegod.deploy.databases.bound_apps import stored_bindings
+from diegod.deploy.databases.bound_apps import binding_secret_keys, stored_bindings
 from diegod.deploy.databases.creation import new_password
 from diegod.deploy.databases.programs import require_read_only_roles, run_in_server, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
@@ -20,6 +21,7 @@ from diegod.models import limits
 from diegod.models.databases.servers import tool_command
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.apps.bindings import used_bindings
+from diegod.specs.databases.binding_values import scheme_of
 from diegod.specs.databases.credentials import Binding, binding_keys, possible_bindings
 from diegod.specs.databases.named_bindings import bound_variables
 from diegod.v1.secret_pb2 import SetSecretReply
@@ -31,10 +33,23 @@ _CAUSE = "diegod db unbind"
 
 
 async def grant_role(
-    caller: Caller, client: "Client", database: StoredDatabase, binding: Binding, cause: str
+    caller: Caller,
+    client: "Client",
+    database: StoredDatabase,
+    binding: Binding,
+    cause: str,
+    keys: Collection[str] = (),
 ) -> None:
-    """Create a binding's role, unless it exists. For an app, the caller holds its lock."""
-    if binding.key in database.secret.keys and binding in await stored_bindings(client, database):
+    """Create a binding's role, unless it exists. For an app, the caller holds its lock.
+
+    `keys` are those of the binding's secret that its workloads will use.
+    """
+    present = await binding_secret_keys(client, database, binding)
+    if binding.key in database.secret.keys and present:
+        if any(scheme_of(each) and each not in present for each in keys):
+            why = f"the binding of {binding.name} to {database.name} has no URL with that scheme"
+            fix = f"To store all schemes, first run: {database.command('db rotate', binding.name)}"
+            raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. {fix}")
         return
     database.require_engine()
     if binding.is_read_only:

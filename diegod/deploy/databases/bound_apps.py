@@ -22,6 +22,14 @@ async def stored_bindings(client: "Client", database: StoredDatabase) -> dict[Bi
     return {binding: variables for binding, variables in found if binding.database == database.name}
 
 
+async def binding_secret_keys(
+    client: "Client", database: StoredDatabase, binding: Binding
+) -> list[str]:
+    """Return nothing if the binding has no secret."""
+    secrets = await client.secrets.list(domain=database.domain)
+    return [key for each in secrets if each.name == binding.secret for key in each.keys]
+
+
 async def bound_apps(
     client: "Client", database: StoredDatabase, bindings: Mapping[Binding, list[str]]
 ) -> list[str]:

@@ -7,7 +7,12 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 
 from diegod.contracts.database import DatabaseEngine
-from diegod.specs.databases.binding_values import binding_values, url_key
+from diegod.specs.databases.binding_values import (
+    MYSQL_SCHEMES,
+    binding_values,
+    url_key,
+    url_schemes,
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -30,7 +35,11 @@ class ManagedEngine(DatabaseEngine):
     @property
     def url_key(self) -> str:
         """The key of a binding's secret that an app gets as the engine's own variable."""
-        return url_key(self.url)
+        return url_key(self.schemes[0] if self.schemes[0] in MYSQL_SCHEMES else "")
+
+    @property
+    def schemes(self) -> tuple[str, ...]:
+        return url_schemes(self.url)
 
     def for_members(self) -> "ManagedEngine":
         """Return the engine with the packages that replication needs.

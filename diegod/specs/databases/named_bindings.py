@@ -5,13 +5,14 @@ workload that is created later, and lasts when a file replaces the definition.
 """
 
 import shlex
-from collections.abc import Container, Iterable
+from collections.abc import Collection, Iterable
 
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.network.reachability import Scope, share_network
 from diegod.models.network.workload_names import name_of
 from diegod.specs.apply_order import ref_of
-from diegod.specs.databases.credentials import URL_KEY, Binding, binding_of
+from diegod.specs.databases.binding_values import OTHER_SCHEMES, url_key
+from diegod.specs.databases.credentials import Binding, binding_of
 from diegod.v1.definition_pb2 import (
     LrpDefinition,
     SecretReference,
@@ -23,6 +24,8 @@ from diegod.v1.secret_pb2 import Secret
 
 #: A key of the secret is this prefix and a variable's name.
 VARIABLE_KEY = "as."
+#: The same, followed by SCHEME.VARIABLE, if the variable's URL has a chosen scheme.
+_SCHEME_KEY = "scheme."
 Bindable = LrpDefinition | TaskDefinition | TaskScheduleDefinition
 
 
@@ -30,6 +33,15 @@ def variables_of(secret: Secret) -> list[str]:
     """Return nothing for the binding of an app, whose release has the variables."""
     keys = secret.keys if binding_of(secret.name).prefix else ()
     return [each.removeprefix(VARIABLE_KEY) for each in keys if each.startswith(VARIABLE_KEY)]
+
+
+def scheme_in(keys: Collection[str], variable: str) -> str:
+    """Return the scheme that a secret's keys record for a variable, or ""."""
+    return next((x for x in OTHER_SCHEMES.values() if scheme_key(x, variable) in keys), "")
+
+
+def scheme_key(scheme: str, variable: str) -> str:
+    return f"{_SCHEME_KEY}{scheme}.{variable}"
 
 
 def bound_variables(secrets: Iterable[Secret], name: str) -> dict[str, Binding]:
@@ -55,10 +67,12 @@ def has_variable(definition: Bindable, variable: str) -> bool:
 
 
 def set_variable(
-    definition: Bindable, variable: str, binding: Binding, keys: Container[str]
+    definition: Bindable, variable: str, binding: Binding, keys: Collection[str]
 ) -> None:
     """Give a variable the key of the binding's secret that has its name, or else the URL."""
-    key = variable if variable.isupper() and variable in keys else URL_KEY
+    key = (
+        variable if variable.isupper() and variable in keys else url_key(scheme_in(keys, variable))
+    )
     for work in containers_of(definition):
         if variable in work.environment_variables:
             del work.environment_variables[variable]
