@@ -82,14 +82,17 @@ class DatabaseMethods:
         app: str,
         *,
         variable: str = "",
+        scheme: str = "",
         replace: bool = False,
         read_only: bool = False,
     ) -> None:
         """Give an app, a service or "task:NAME" a role and a URL.
 
-        `replace` allows a variable in use.
+        `replace` allows a variable in use. `scheme` is that of the URL, such as "postgres".
         """
-        options = BindOptions(variable=variable, replace=replace, is_read_only=read_only)
+        options = BindOptions(
+            variable=variable, scheme=scheme, replace=replace, is_read_only=read_only
+        )
         with self._caller.deploying() as caller:
             await bind_database(caller, caller.connected, name, app, options)
 

@@ -137,7 +137,7 @@ class GitPushFlags(_message.Message):
     def unset(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
     def databases(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """NAME or NAME=VARIABLE"""
+        """NAME[=VARIABLE][:SCHEME]"""
 
     def __init__(
         self,

@@ -209,6 +209,42 @@ def test_bindings_of_other_workloads_last_rotate_and_move(db, earlier_db, worklo
     assert not logs_in(db, "two", moved[1])
 
 
+def test_a_chosen_scheme_survives_a_rotation_a_restore_and_a_move(db, earlier_db, workloads):
+    def start_worker():
+        cluster.run("lrp", "run", "worker", *IMAGE, "--stop-timeout", "1s", "--", "sleep", "999")
+
+    def urls():
+        return [variable(db, "site"), variable(db, "worker")]
+
+    cluster = db.cluster
+    db.run("create", "one", "-m", "128")
+    cluster.write("site", {"index.html": "hello"})
+    earlier_db.cluster.push("site", "--db", "one")
+    start_worker()
+    for target in ("site", "worker"):
+        assert db.attempt("bind", "one", target, "--as", "PORT").status == 2
+        assert db.attempt("bind", "one", target, "--scheme", "mysql").status == 2
+    assert "db rotate one site" in db.attempt("bind", "one", "site", "--scheme", "postgres").err
+    db.run("rotate", "one", "site")
+    for target in ("site", "worker"):
+        db.run("bind", "one", target, "--scheme", "postgres")
+    db.run("rotate", "one")
+    assert all(x.startswith("postgres://") and logs_in(db, "one", x) for x in urls())
+
+    db.run("restore", "one", "--as", "two")
+    db.run("bind", "two", "--from", "one")
+    cluster.push("site")
+    cluster.run("lrp", "rm", "worker")
+    start_worker()
+    assert all(x.startswith("postgres://") and "@two:" in x for x in urls())
+    [entry] = cluster.run("app", "manifest", "site", "-o", "json").record["applications"]
+    assert entry["services"] == [{"name": "two", "scheme": "postgres"}]
+    db.run("bind", "one", "worker", "--replace")
+    assert variable(db, "worker").startswith("postgres://")
+    db.run("bind", "one", "worker", "--scheme", "postgresql")
+    assert variable(db, "worker").startswith("postgresql://")
+
+
 def test_earlier_tools_get_no_read_only_role(db, earlier_db):
     earlier_db.run("create", "old", "-m", "128")
     for command in (("connect",), ("rotate",), ("bind", "task:report", "--read-only")):

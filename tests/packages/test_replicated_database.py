@@ -60,6 +60,10 @@ def as_app(db, script, **options):
     return db.run(f"exec shop -- sh -c '{script}'", **options)
 
 
+def as_superuser(db, call):
+    db.run(f'exec {NAME}/0 -- psql -c "select {call}"')
+
+
 def run_section(db, heading):
     print(*follow(db.site, PAGE, heading, on="operator"))
 
@@ -100,6 +104,10 @@ def test_a_conversion_retains_the_data_and_the_bindings(db):
     db.sql("create unlogged table cache as select 1")
     rejected(db, f"db update {NAME} --replicas 3 {REPOSITORY}", 1, "public.cache")
     db.sql("alter table cache set logged")
+    db.run(f"db update {NAME} --set wal_level=logical --set max_worker_processes=1")
+    rejected(db, f"db update {NAME} --replicas 3 {REPOSITORY}", 2, "at least 2")
+    db.run(f"db update {NAME} --set max_worker_processes=")
+    as_superuser(db, "pg_create_logical_replication_slot('changes', 'pgoutput')")
     db.wait_for_writes(MACHINES)
     with db.pause_reported("conversion"):
         run_section(db, "## Convert a database")
@@ -108,6 +116,7 @@ def test_a_conversion_retains_the_data_and_the_bindings(db):
     shown = db.show()
     assert (shown["primary_cell_id"], shown["can_fail_over"]) == ("m2", True)
     assert (bool(shown["trial_at"]), shown["trial_error"]) == (True, "")
+    as_superuser(db, "pg_drop_replication_slot('changes')")  # it fails if Patroni has done that
     assert "primary on m2, lag" in db.run("status").stdout
     assert as_app(db, 'psql $DATABASE_URL -Atc "show max_locks_per_transaction"').stdout == "70\n"
     rejected(db, f"db update {NAME} --repository local", 2, "S3 or SFTP")

@@ -96,7 +96,7 @@ _ROUTE = {
     "protocol": _choice("http1", "http2", "tcp"),
     "options": _ref("options"),
 }
-_SERVICE = _keys("text", "name", "as") | _keys("ignored", "binding_name", "parameters")
+_SERVICE = _keys("text", "name", "as", "scheme") | _keys("ignored", "binding_name", "parameters")
 _SIDECAR = _keys("text", "name", "command") | {"process_types": _ref("texts")}
 _SCHEDULE = _keys("text", "name", "cron", "command")
 _AUTOSCALE = {

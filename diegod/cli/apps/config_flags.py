@@ -53,9 +53,9 @@ DatabasesOption = Annotated[
     list[str] | None,
     typer.Option(
         "--db",
-        metavar="NAME[=ENV]",
+        metavar="NAME[=ENV][:SCHEME]",
         help="Bind a database (repeatable). Its URL is in DATABASE_URL, REDIS_URL, or ENV. "
-        "See `diegod db create`.",
+        "SCHEME is that of the URL, such as postgres. See `diegod db create`.",
     ),
 ]
 NoCacheOption = Annotated[

@@ -37,6 +37,15 @@ async def bind(
             help="Variable for the URL (default: DATABASE_URL, or REDIS_URL for Valkey).",
         ),
     ] = "",
+    scheme: Annotated[
+        str,
+        typer.Option(
+            "--scheme",
+            metavar="SCHEME",
+            help="Scheme of the URL: postgresql or postgres, mysql or mariadb (default: the "
+            "present one, or the first).",
+        ),
+    ] = "",
     replace: Annotated[
         bool,
         typer.Option("--replace", help="Replace the variable's present value, secret or binding."),
@@ -63,6 +72,9 @@ async def bind(
         # Add a second database
         diegod db bind reports shop --as REPORTS_URL
 
+        # For an app that accepts only postgres://
+        diegod db bind shop-db shop --scheme postgres
+
         # Let a task read the data
         diegod db bind shop-db task:report --read-only
     """
@@ -70,11 +82,12 @@ async def bind(
     from diegod.deploy.bindings.moving import move_bindings
     from diegod.deploy.bindings.targets import bind_database
 
-    if old and (target or variable or read_only):
-        why = "--from moves all bindings as they are, so it accepts no APP, --as or --read-only"
+    if old and (target or variable or scheme or read_only):
+        why = "--from moves all bindings as they are, without APP, --as, --scheme or --read-only"
         raise CliError(f"{why}. To move one: diegod db bind {name} APP --replace", USAGE)
     options = BindOptions(
         variable=variable,
+        scheme=scheme,
         is_read_only=read_only,
         replace=replace,
         with_release_command=not no_release_command,

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 @dataclass(frozen=True, kw_only=True)
 class BindOptions:
     variable: str = ""  # empty: that of the engine
+    scheme: str = ""  # of the URL. Empty: the present one, or that of the engine
     is_read_only: bool = False
     replace: bool = False
     with_release_command: bool = True

@@ -11,8 +11,8 @@ from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.databases.names import is_valid_name
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
-from diegod.models.validation.field_rules import environment_name
 from diegod.specs.apps.bindings import NO_BROKER, BindingRequest
+from diegod.specs.databases.binding_values import SQL_VARIABLE, scheme_problems, variable_problems
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 def requested_bindings(
     caller: Caller, given: Iterable[str], services: Sequence[BindingRequest], *, is_preview: bool
 ) -> list[BindingRequest]:
-    """Parse the requested bindings, each NAME or NAME=VARIABLE. Raises DeployError."""
+    """Parse the requested bindings, each NAME[=VARIABLE][:SCHEME]. Raises DeployError."""
     requests = [*map(_parse, given)]
     if not is_preview:
         return [*requests, *services]
@@ -30,17 +30,22 @@ def requested_bindings(
             f"note: the manifest's services ({', '.join(skipped)}) are not bound, because the app "
             "expires or the manifest does not name it. To bind a database, use --db NAME"
         )
-    return requests
+    schemes = {x.variable or SQL_VARIABLE: x.scheme for x in services if x.scheme}
+    return [
+        replace(x, original_scheme=schemes.get(x.variable or SQL_VARIABLE, "")) for x in requests
+    ]
 
 
 def _parse(text: str) -> BindingRequest:
-    name, equals, variable = text.partition("=")
-    if not is_valid_name(name):  # the message omits it, because a URL has a password
-        why = "--db requires NAME or NAME=VARIABLE, with a name from diegod db ls"
+    binding, _, scheme = text.partition(":")
+    name, equals, variable = binding.partition("=")
+    if not is_valid_name(name):  # the messages omit the text, because a URL has a password
+        why = "--db requires NAME[=VARIABLE][:SCHEME], with a name from diegod db ls"
         raise DeployError(Reason.INVALID_REQUEST, why)
-    for problem in environment_name(f"--db {name}", variable) if equals else ():
+    problems = [*variable_problems(f"--db {name}", variable)] if equals else []
+    for problem in (*problems, *scheme_problems(f"--db {name}", scheme)):
         raise DeployError(Reason.INVALID_REQUEST, one_line(str(problem)))
-    return BindingRequest(name, variable)
+    return BindingRequest(name, variable, scheme=scheme)
 
 
 async def existing_databases(

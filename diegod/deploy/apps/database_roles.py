@@ -24,7 +24,8 @@ async def roles_for(app: LockedApp, config: AppConfig) -> AsyncIterator[None]:
     try:
         for database in await list_databases(app.client, app.domain):
             for binding in sorted(each for each in needed if each.database == database.name):
-                await grant_role(app.caller, app.client, database, binding, app.cause)
+                keys = [each.key for each in config.secrets if each.name == binding.secret]
+                await grant_role(app.caller, app.client, database, binding, app.cause, keys)
                 if why := tunnel_warning(database.name, database.cell_id, network):
                     app.caller.warn(f"warning: {why}")
         yield

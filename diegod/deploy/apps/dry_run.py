@@ -42,7 +42,7 @@ def plan_push(
     """Plan a first push. Raise DeployError if it would stop before the upload."""
     # The engines are unknown here. The builder's notes assume that one database is PostgreSQL.
     primary = [x for x in bindings if x.variable in ("", DEFAULT_ENGINE.variable)]
-    assumed = [replace(each, engine=DEFAULT_ENGINE) for each in primary[:1]]
+    assumed = [replace(each, engine=DEFAULT_ENGINE, scheme="") for each in primary[:1]]
     prepared = prepare_push(target, None, flags, unset)
     if assumed and not has_variable(prepared.config, DEFAULT_ENGINE.variable):
         prepared = prepare_push(target, None, flags, unset, bindings=assumed)

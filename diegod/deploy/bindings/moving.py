@@ -6,14 +6,20 @@ from diegod.deploy.apps.database_bindings import BindOptions, move_app
 from diegod.deploy.bindings import workloads
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.app_roles import grant_role, revoke
-from diegod.deploy.databases.bound_apps import bound_apps, bound_names, stored_bindings
+from diegod.deploy.databases.bound_apps import (
+    binding_secret_keys,
+    bound_apps,
+    bound_names,
+    stored_bindings,
+)
 from diegod.deploy.databases.programs import require_read_only_roles, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.errors import DeployError, as_deploy_error
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.apps.bindings import rename_secret
+from diegod.specs.databases.binding_values import url_key
 from diegod.specs.databases.credentials import Binding
-from diegod.specs.databases.named_bindings import Bindable, containers_of
+from diegod.specs.databases.named_bindings import Bindable, containers_of, scheme_in
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -73,10 +79,14 @@ async def _move_others(
             for before, after in moves.items():
                 rename_secret(work.secrets, before.secret, after.secret)
 
-    for each in moves.values():
-        await grant_role(caller, client, new, each, workloads.CAUSE)
+    schemes = {}
+    for before, after in moves.items():
+        keys = await binding_secret_keys(client, old, before)
+        schemes[after] = {each: scheme_in(keys, each) for each in bindings[before]}
+        needed = [*map(url_key, schemes[after].values())]
+        await grant_role(caller, client, new, after, workloads.CAUSE, needed)
     await workloads.change_workloads(caller, client, users, change)
     for before, after in moves.items():
-        await workloads.record_variables(client, new.domain, after, bindings[before])
+        await workloads.record_variables(client, new, after, bindings[before], schemes[after])
         await revoke(client, old, before)
         caller.note(f"{after.name} is bound to {new.name}. Its secret is now {after.secret}")

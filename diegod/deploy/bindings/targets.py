@@ -16,8 +16,9 @@ from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.limits import NAME_BYTES_MAX
 from diegod.models.validation import field_rules
-from diegod.specs.apps.bindings import BindingRequest, variable_problem
-from diegod.specs.databases.credentials import URL_KEY, Binding
+from diegod.specs.apps.bindings import BindingRequest, scheme_problem, variable_problem
+from diegod.specs.databases.binding_values import url_key
+from diegod.specs.databases.credentials import Binding
 from diegod.specs.databases.named_bindings import remove_references
 
 if TYPE_CHECKING:
@@ -34,26 +35,28 @@ async def bind_database(
     database = await find_database(client, name)
     engine, workload = database.engine, name_in(target)
     if await _is_app(client, database, target):
-        request = BindingRequest(name, options.variable, "", engine, options.is_read_only)
+        request = BindingRequest(
+            name, options.variable, "", engine, options.is_read_only, scheme=options.scheme
+        )
         return await bind_app(caller, client, target, request, options)
     exists = await stored_workloads(client, database.domain, workload)
     if workload == target and not exists:
         raise _not_found(database, target)
     variable = options.variable or engine.variable
-    if why := variable_problem(variable, engine):
+    if why := variable_problem(variable, engine) or scheme_problem(options.scheme, engine):
         raise DeployError(Reason.INVALID_REQUEST, one_line(f"{name} is not bound: {why}"))
     binding = Binding(name, workload, READER_PREFIX if options.is_read_only else WRITER_PREFIX)
     if len(binding.secret) > NAME_BYTES_MAX:
         why = f"the name of the binding's secret, {binding.secret}, has over {NAME_BYTES_MAX} bytes"
         raise DeployError(Reason.INVALID_REQUEST, f"{why}. Give the workload a shorter name")
     added = await bind_workloads(
-        caller, client, database, binding, variable, replace=options.replace
+        caller, client, database, binding, variable, replace=options.replace, scheme=options.scheme
     )
     caller.note(f"{workload} is bound to {name}: {', '.join(added)}")
     if not exists:
         caller.note(
             f"compose up, apply and lrp run add it to a workload named {workload}. "
-            f"For task run, add: --secret {binding.secret}/{URL_KEY}={variable}"
+            f"For task run, add: --secret {binding.secret}/{url_key(options.scheme)}={variable}"
         )
     return None
 

@@ -1,11 +1,12 @@
 """Binds a database to an LRP, a Compose service, a task or a schedule."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.app_roles import grant_role, try_revoke
+from diegod.deploy.databases.bound_apps import binding_secret_keys
 from diegod.deploy.databases.reachability import tunnel_warning
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.documents.kinds import apply_one
@@ -15,9 +16,15 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.specs.apps.bindings import own_variables_note
 from diegod.specs.databases import named_bindings
-from diegod.specs.databases.binding_values import variable_groups
+from diegod.specs.databases.binding_values import OTHER_SCHEMES, url_key, variable_groups
 from diegod.specs.databases.credentials import Binding
-from diegod.specs.databases.named_bindings import VARIABLE_KEY, Bindable, bound_variables
+from diegod.specs.databases.named_bindings import (
+    VARIABLE_KEY,
+    Bindable,
+    bound_variables,
+    scheme_in,
+    scheme_key,
+)
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -66,11 +73,13 @@ async def bind_workloads(
     variable: str,
     *,
     replace: bool,
+    scheme: str,
 ) -> list[str]:
     """Bind a name, update its workloads, and return the variables. A failure binds nothing."""
     name, domain = binding.name, database.domain
     workloads = await stored_workloads(client, domain, name)
-    bound = bound_variables(await client.secrets.list(domain=domain), name)
+    secrets = await client.secrets.list(domain=domain)
+    bound = bound_variables(secrets, name)
 
     def is_taken(each: str) -> bool:
         is_set = each in bound or any(named_bindings.has_variable(x, each) for x in workloads)
@@ -91,10 +100,18 @@ async def bind_workloads(
         else:
             variables += group
     require_networks(database, workloads)
-    await grant_role(caller, client, database, binding, CAUSE)
+    if not scheme and variable in bound:
+        scheme = scheme_in(
+            next(x.keys for x in secrets if x.name == bound[variable].secret), variable
+        )
+    schemes = {variable: scheme} if scheme in engine.schemes[1:] else {}
+    await grant_role(caller, client, database, binding, CAUSE, [*map(url_key, schemes.values())])
     if why := tunnel_warning(database.name, database.cell_id, await client.network()):
         caller.warn(f"warning: {why}")
-    keys = engine.binding_values(database.name, binding.role, "")
+    keys = [
+        *engine.binding_values(database.name, binding.role, ""),
+        scheme_key(schemes.get(variable, ""), variable),
+    ]
 
     def change(definition: Bindable) -> None:
         for each in variables:
@@ -106,7 +123,7 @@ async def bind_workloads(
         if binding not in bound.values():
             await try_revoke(caller, client, database, binding)
         raise
-    await record_variables(client, domain, binding, variables)
+    await record_variables(client, database, binding, variables, schemes)
     for old in {bound[each] for each in variables if each in bound} - {binding}:
         replaced = [VARIABLE_KEY + each for each in variables if bound.get(each) == old]
         await client.secrets.set(old.secret, {}, domain=domain, removed_keys=replaced, cause=CAUSE)
@@ -116,7 +133,17 @@ async def bind_workloads(
 
 
 async def record_variables(
-    client: "Client", domain: str, binding: Binding, variables: Sequence[str]
+    client: "Client",
+    database: StoredDatabase,
+    binding: Binding,
+    variables: Sequence[str],
+    schemes: Mapping[str, str],
 ) -> None:
-    values = {VARIABLE_KEY + each: b"1" for each in variables}
-    await client.secrets.set(binding.secret, values, domain=domain, cause=CAUSE)
+    """`schemes` has the chosen scheme of some variables. The others get the default."""
+    chosen = {scheme_key(scheme, name) for name, scheme in schemes.items() if scheme}
+    possible = {scheme_key(x, name) for x in OTHER_SCHEMES.values() for name in variables}
+    unused = sorted((possible - chosen) & {*await binding_secret_keys(client, database, binding)})
+    values = dict.fromkeys((*(VARIABLE_KEY + each for each in variables), *chosen), b"1")
+    await client.secrets.set(
+        binding.secret, values, domain=database.domain, removed_keys=unused, cause=CAUSE
+    )

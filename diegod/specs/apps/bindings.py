@@ -5,15 +5,20 @@ from dataclasses import dataclass
 
 from diegod.database_tools.layout import READER_PREFIX
 from diegod.models.definitions.repeated_fields import remove_where
-from diegod.models.validation.field_rules import environment_name
 from diegod.specs.apps.config import AppConfigError, merge_environment, secret_target
 from diegod.specs.databases import credentials
 from diegod.specs.databases.binding_values import (
     DEFAULT_VARIABLES,
     FRAMEWORK_VARIABLES,
+    JDBC_URLS,
+    MARIADB_SCHEME,
     MYSQL_SCHEMES,
     SQL_VARIABLE,
+    chosen_scheme,
+    scheme_of,
+    url_key,
     variable_groups,
+    variable_problems,
     without_scheme,
 )
 from diegod.specs.databases.credentials import URL_KEY, Binding, binding_of
@@ -43,6 +48,8 @@ class BindingRequest:
     engine: ManagedEngine | None = None  # None until the database is found, or without its plugin
     is_read_only: bool = False
     missing_plugin: str = ""
+    scheme: str = ""  # of the URL. Empty: the present one, or that of the engine
+    original_scheme: str = ""  # for a copy of an app. It applies if the engine has it
 
 
 def bound_database(reference: SecretReference, app: str) -> str:
@@ -98,8 +105,12 @@ def apply_requests(config: AppConfig, app: str, requests: Iterable[BindingReques
     notes = []
     bound = {bound_database(each, app) for each in config.secrets if is_url(each)}
     for each in requests:
+        if why := each.engine and scheme_problem(each.scheme, each.engine):
+            raise AppConfigError(f"{each.place or each.database}: {why}")
         variable = each.variable or (each.engine.variable if each.engine else "")
         present = bound_database(_reference(config, variable), app)
+        if present == each.database:
+            _choose_scheme(config, variable, each)
         if present == each.database or (not each.variable and each.database in bound):
             continue
         if each.place and present:
@@ -127,7 +138,10 @@ def add_binding(
         raise AppConfigError(f"{name} is not bound, because {request.missing_plugin}")
     variable = request.variable or engine.variable
     secret = Binding(name, app, READER_PREFIX if request.is_read_only else "").secret
-    if why := variable_problem(variable, engine):
+    if why := variable_problem(variable, engine) or scheme_problem(request.scheme, engine):
+        raise AppConfigError(f"{name} is not bound: {why}")
+    if variable in (*engine.separate_variables, *FRAMEWORK_VARIABLES) and "URL" not in variable:
+        why = f"a binding sets {variable} to another value. Choose a name such as REPORTS_URL"
         raise AppConfigError(f"{name} is not bound: {why}")
     present = _reference(config, variable)
     old = bound_database(present, app)
@@ -146,9 +160,23 @@ def add_binding(
         _switch_primary(config, present.name, secret, engine)
     elif present.name != secret:
         key = engine.url_key if is_primary else URL_KEY
+        key = present.key if old and chosen_scheme(present.key) in engine.schemes else key
         url = SecretReference(name=secret, key=key, environment_variable=variable)
         merge_environment(config, AppConfig(secrets=[url]))
+    _choose_scheme(config, variable, request)
     return [*_add_separate(config, app, secret, engine, replace=replace)] if is_primary else []
+
+
+def _choose_scheme(config: AppConfig, variable: str, request: BindingRequest) -> None:
+    reference, scheme = _reference(config, variable), request.scheme or request.original_scheme
+    if request.engine and scheme in request.engine.schemes and is_url(reference):
+        reference.key = url_key(scheme)
+
+
+def scheme_problem(scheme: str, engine: ManagedEngine) -> str:
+    if scheme in ("", *engine.schemes):
+        return ""
+    return f"the scheme for {engine.title} must be {' or '.join(engine.schemes)}"
 
 
 def _switch_primary(config: AppConfig, old: str, new: str, engine: ManagedEngine) -> None:
@@ -162,6 +190,8 @@ def _switch_primary(config: AppConfig, old: str, new: str, engine: ManagedEngine
             each.name = new
             if each.key not in keys:
                 each.key = without_scheme(each.key)
+            elif each.key in JDBC_URLS and old != new and engine.schemes[0] == "mysql":
+                each.key += ".mysql"
     if (primary := _reference(config, engine.variable)).key == URL_KEY:
         primary.key = engine.url_key
 
@@ -188,7 +218,7 @@ def own_variables_note(name: str, own: Iterable[str], group: Iterable[str], data
 def variable_problem(variable: str, engine: ManagedEngine) -> str:
     if variable in DEFAULT_VARIABLES - {engine.variable}:
         return f"{variable} is not for {engine.title}"
-    return next(map(str, environment_name("variable", variable)), "")
+    return next(map(str, variable_problems("variable", variable)), "")
 
 
 def rename_secret(references: Iterable[SecretReference], old: str, new: str) -> None:
@@ -209,7 +239,7 @@ def add_framework_variables(config: AppConfig, app: str) -> list[str]:
             each.name = primary.name
     present = {*variables, *map(secret_target, config.secrets)}
     own = present - {secret_target(each) for each in config.secrets if each.name == primary.name}
-    is_mysql = without_scheme(primary.key) != primary.key
+    is_mysql = scheme_of(primary.key) in (*MYSQL_SCHEMES, MARIADB_SCHEME)
     if variables.get(credentials.LARAVEL_DRIVER) in (
         ("mysql", "mariadb") if is_mysql else ["pgsql"]
     ):
@@ -224,19 +254,27 @@ def add_framework_variables(config: AppConfig, app: str) -> list[str]:
             )
         else:
             for name in (each for each in needed if each not in present):
-                config.secrets.add(name=primary.name, key=name, environment_variable=name)
+                key = f"{name}.mysql" if is_mysql and name in JDBC_URLS else name
+                config.secrets.add(name=primary.name, key=key, environment_variable=name)
     if is_mysql:
-        _select_scheme(config, primary.name)
+        _select_schemes(config, primary)
     return notes
 
 
-def _select_scheme(config: AppConfig, secret: str) -> None:
-    scheme = next((x for x in MYSQL_SCHEMES if x in config.database_variables), MYSQL_SCHEMES[0])
-    keys = {SQL_VARIABLE: URL_KEY, **{each: each for each in credentials.RAILS.values()}}
-    for each in config.secrets:
-        key = without_scheme(each.key)
-        if each.name == secret and keys.get(each.environment_variable) == key:
-            each.key = f"{key}.{scheme}"
+def _select_schemes(config: AppConfig, primary: SecretReference) -> None:
+    """Give each URL of a MySQL binding the scheme of the app's driver."""
+    drivers, chosen = config.database_variables, chosen_scheme(primary.key)
+    rails = next((x for x in MYSQL_SCHEMES if x in drivers), MYSQL_SCHEMES[0])
+    jdbc = MARIADB_SCHEME if chosen or MARIADB_SCHEME in drivers else "mysql"
+    for each in (x for x in config.secrets if x.name == primary.name):
+        variable, key = each.environment_variable, without_scheme(each.key)
+        if (variable, key) == (SQL_VARIABLE, URL_KEY):
+            each.key = url_key(chosen or rails)
+        elif variable == key and key in credentials.RAILS.values():
+            each.key = f"{key}.{rails}"
+        # If a JDBC URL's key has no scheme, its secret can be older than those keys.
+        elif variable == key and key in JDBC_URLS and (chosen or scheme_of(each.key)):
+            each.key = f"{key}.{jdbc}"
 
 
 def remove_binding(config: AppConfig, app: str, database: str) -> None:

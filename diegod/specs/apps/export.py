@@ -23,7 +23,7 @@ from diegod.specs.apps.memory import has_reduced_reservation
 from diegod.specs.apps.process_checks import check_definition
 from diegod.specs.apps.procfile import RELEASE, WEB
 from diegod.specs.apps.profile_scripts import profile_prefix
-from diegod.specs.databases.binding_values import DEFAULT_VARIABLES
+from diegod.specs.databases.binding_values import DEFAULT_VARIABLES, chosen_scheme
 from diegod.specs.yaml_nodes import dump
 from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildConfig
 from diegod.v1.definition_pb2 import Check, LrpDefinition, UpdatePolicy, VolumeMount
@@ -90,7 +90,9 @@ def _services(environment: AppConfig, app: str) -> Iterator[str | dict[str, str]
     for each in environment.secrets:
         name, variable = bound_database(each, app), each.environment_variable
         if variable and is_url(each) and is_implied(each, environment, app):
-            yield name if variable in DEFAULT_VARIABLES else {"name": name, "as": variable}
+            options = {} if variable in DEFAULT_VARIABLES else {"as": variable}
+            options |= {"scheme": scheme} if (scheme := chosen_scheme(each.key)) else {}
+            yield {"name": name, **options} if options else name
 
 
 def _commands(app: RunningApp) -> dict[str, str]:

@@ -1,7 +1,6 @@
 """Converts `services` of a manifest's application to requests for database bindings. Pure."""
 
 from diegod.models.databases.names import is_valid_name
-from diegod.models.validation.field_rules import environment_name
 from diegod.specs.apps.bindings import NO_BROKER, BindingRequest
 from diegod.specs.apps.manifest_keys import ManifestKeys
 from diegod.specs.apps.manifest_reading import with_values
@@ -14,6 +13,7 @@ from diegod.specs.compose.files.parts import (
     ComposePart,
     shown,
 )
+from diegod.specs.databases.binding_values import scheme_problems, variable_problems
 
 
 def read_services(keys: ManifestKeys) -> tuple[BindingRequest, ...]:
@@ -29,8 +29,10 @@ def read_services(keys: ManifestKeys) -> tuple[BindingRequest, ...]:
         except ComposeError as error:
             keys.note("services", Conversion.LEFT_OUT, f"{error}; {NO_BROKER}", breaking=True)
         else:
-            variable = _variable(keys.inner(given, path)) if isinstance(given, ComposeMap) else ""
-            requests.append(BindingRequest(name, variable, str(entry.place)))
+            variable, scheme = (
+                _options(keys.inner(given, path)) if isinstance(given, ComposeMap) else ("", "")
+            )
+            requests.append(BindingRequest(name, variable, str(entry.place), scheme=scheme))
     if len(requests) == len(entries):
         keys.note("services", Conversion.TAKEN, "")
     return tuple(requests)
@@ -43,11 +45,14 @@ def _database(entry: ComposePart) -> str:
     return database
 
 
-def _variable(keys: ManifestKeys) -> str:
+def _options(keys: ManifestKeys) -> tuple[str, str]:
+    """Return the variable and the scheme."""
     keys.read("name", values.text)
     if variable := keys.read("as", values.text) or "":
-        keys.validate(environment_name("as", variable), {})
+        keys.validate(variable_problems("as", variable), {})
+    scheme = keys.read("scheme", values.text) or ""
+    keys.validate(scheme_problems("scheme", scheme), {})
     keys.note("binding_name", Conversion.LEFT_OUT, "to name the URL's variable, use `as`")
     keys.note("parameters", Conversion.LEFT_OUT, "a binding has no parameters: remove the key")
     keys.finish()
-    return variable
+    return variable, scheme

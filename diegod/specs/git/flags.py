@@ -7,7 +7,7 @@ from diegod.models.definitions.repeated_fields import put_by_key, remove_where
 from diegod.models.network.route_options import is_protected
 from diegod.specs.apps.config import merge_environment, process_of, unset_variables
 from diegod.specs.apps.declared_settings import mount_path, mounted_paths, unmount
-from diegod.specs.databases.binding_values import without_scheme
+from diegod.specs.databases.binding_values import chosen_scheme, without_scheme
 from diegod.specs.databases.credentials import URL_KEY, binding_of
 from diegod.specs.git.preview_access import CLOSED
 from diegod.v1.app_pb2 import AppConfig
@@ -83,7 +83,8 @@ def preview_job(
             job.new_databases[name] = database.engine
             extensions = job.database_configurations[name].extensions
             extensions[:] = sorted({*extensions, *database.extensions})
-            job.flags.databases.append(f"{name}={secret.environment_variable}")
+            flag = f"{name}={secret.environment_variable}:{chosen_scheme(secret.key)}"
+            job.flags.databases.append(flag.removesuffix(":"))
     return job
 
 

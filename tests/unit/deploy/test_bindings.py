@@ -1,7 +1,9 @@
 """Which variables a push, a replacement and a rollback take from a database binding."""
 
 import json
+import zipfile
 from copy import deepcopy
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -22,6 +24,7 @@ from diegod.models.databases.names import binding_secret
 from diegod.specs.apps.bindings import (
     BindingRequest,
     add_binding,
+    add_framework_variables,
     app_bindings,
     apply_requests,
     is_implied,
@@ -48,6 +51,7 @@ production:
   cable:
     <<: *primary
 """
+FOR_BOTH_DRIVERS = "jdbc:mysql://maria:3306/app?useInformationSchema=false&permitMysqlScheme"
 SHARED_URL = RAILS_8.replace("adapter: postgresql", 'url: <%= ENV["DATABASE_URL"] %>')
 
 
@@ -150,15 +154,18 @@ def test_a_preview_gets_no_part_of_the_original_binding(name):
     assert not target.manifest.secrets
 
 
-@pytest.mark.parametrize("text", ["", "one=", "one=DIEGOD_X", "postgres://a:hunter2@b/c"])
+@pytest.mark.parametrize(
+    "text", ["", "one=", "one=DIEGOD_X", "one=PORT", "one:pg", "postgres://a:hunter2@b/c"]
+)
 def test_an_invalid_flag_is_rejected_without_its_password(text):
     with pytest.raises(DeployError, match="--db") as raised:
         requested_bindings(Session(), [text], (), is_preview=False)
     assert "hunter2" not in str(raised.value)
 
 
-def test_an_invalid_variable_of_a_service_is_rejected_with_its_line():
-    [error] = read_manifest("applications:\n- services: [{name: one, as: DIEGOD_X}]").errors
+@pytest.mark.parametrize("key", ["as: DIEGOD_X", "as: PORT", "scheme: pg"])
+def test_an_invalid_key_of_a_service_is_rejected_with_its_line(key):
+    [error] = read_manifest(f"applications:\n- services: [{{name: one, {key}}}]").errors
     assert "manifest.yml:2" in error
 
 
@@ -198,7 +205,18 @@ def values_of(config, engine):
     [
         ({}, {"DATABASE_URL": "mysql://role:password@maria:3306/app", "DB_PORT": "3306"}),
         (LARAVEL, {"DB_CONNECTION": "mysql", "DB_URL": "mysql://role:password@maria:3306/app"}),
-        ({"pom.xml": ""}, {"SPRING_DATASOURCE_URL": "jdbc:mysql://maria:3306/app"}),
+        ({"pom.xml": ""}, {"SPRING_DATASOURCE_URL": FOR_BOTH_DRIVERS}),
+        (
+            {"pom.xml": "mariadb-java-client mysql-connector-j"},
+            {"SPRING_DATASOURCE_URL": FOR_BOTH_DRIVERS},
+        ),
+        (
+            {"api/build.gradle": "org.mariadb.jdbc:mariadb-java-client"},
+            {
+                "JDBC_DATABASE_URL": "jdbc:mariadb://maria:3306/app?user=role&password=password",
+                "DATABASE_URL": "mysql://role:password@maria:3306/app",
+            },
+        ),
         *(
             (
                 RAILS
@@ -246,3 +264,55 @@ def test_a_client_without_the_plugin_retains_a_binding_and_creates_none():
     before = deepcopy(config)
     assert (apply_requests(config, "shop", [missing]), config) == ([], before)
     assert "it lacks the plugin" in str(apply_requests(AppConfig(), "shop", [missing]))
+
+
+@pytest.mark.parametrize("name", ["PORT", "PATH", "HOME", "INSTANCE_INDEX", "DB_HOST"])
+def test_a_variable_that_diegod_sets_gets_no_url(name):
+    with pytest.raises(AppConfigError, match=f"sets {name}"):
+        add_binding(AppConfig(), "shop", replace(MARIA, variable=name), replace=True)
+
+
+@pytest.mark.parametrize("variable", ["DATABASE_URL", "SHIORI_DATABASE_URL"])
+def test_a_chosen_scheme_lasts_until_another_is_chosen(variable):
+    def scheme(engine=POSTGRES):
+        return values_of(config, engine)[variable].partition(":")[0]
+
+    one = request_for("one", variable)
+    config = pushed(LARAVEL | {"pom.xml": ""}, one).config
+    old = deepcopy(config)
+    apply_requests(config, "shop", [replace(one, scheme="postgres")])
+    apply_requests(config, "shop", [one])
+    add_binding(config, "shop", request_for("two", variable), replace=True)
+    retain_bindings(old, config, "shop")
+    assert (scheme(), old) == ("postgres", config)
+    assert values_of(config, POSTGRES).get("DB_CONNECTION", "pgsql") == "pgsql"
+    with pytest.raises(AppConfigError, match="mysql or mariadb"):
+        add_binding(
+            deepcopy(config), "shop", replace(one, engine=MARIADB, scheme="postgres"), replace=True
+        )
+    add_binding(config, "shop", replace(MARIA, variable=variable), replace=True)
+    assert scheme(MARIADB) == "mysql"
+    for chosen in ("mariadb", "mysql"):
+        apply_requests(config, "shop", [replace(MARIA, variable=variable, scheme=chosen)])
+        assert scheme(MARIADB) == chosen
+        assert chosen in values_of(config, MARIADB).get("SPRING_DATASOURCE_URL", chosen)
+
+
+def test_a_copy_gets_the_scheme_of_the_manifest():
+    keys = "name: shop, services: [{name: one, scheme: postgres}]"
+    Path("manifest.yml").write_text(f"applications: [{{{keys}}}]")
+    [target] = push_targets(Session(), Path(), "staging", ManifestOptions())
+    sql, jobs = requested_bindings(Session(), ["two", "jobs"], target.services, is_preview=True)
+    config = pushed({}, replace(sql, engine=POSTGRES), replace(jobs, engine=VALKEY)).config
+    assert {each.key for each in config.secrets} == {"url.postgres", "url"}
+
+
+def test_a_jdbc_url_follows_the_driver_unless_its_secret_can_lack_the_key():
+    with zipfile.ZipFile("shop.jar", "w") as archive:
+        archive.writestr("BOOT-INF/classpath.idx", '- "BOOT-INF/lib/mariadb-java-client-3.jar"')
+    config = pushed({}, MARIA).config
+    (url,) = (x for x in config.secrets if x.environment_variable == "SPRING_DATASOURCE_URL")
+    assert url.key == "SPRING_DATASOURCE_URL.mariadb"
+    url.key = "SPRING_DATASOURCE_URL"
+    add_framework_variables(config, "shop")
+    assert url.key == "SPRING_DATASOURCE_URL"

@@ -109,7 +109,8 @@ class AppLimits:
         found = used_names(self._config).union(
             used_names(flags.config), *map(used_names, self._running.values())
         )
-        found.update(f"secret {binding_secret(x.partition('=')[0], name)}" for x in flags.databases)
+        databases = (each.partition(":")[0].partition("=")[0] for each in flags.databases)
+        found.update(f"secret {binding_secret(each, name)}" for each in databases)
         web = self._running.get(name, LrpDefinition())
         routes = [*(web.routes.http or self._removed.get(name, web).routes.http)]
         if self.scope.is_preview:  # `check_lrp` adds the protection

@@ -47,6 +47,10 @@ def test_a_preview_gets_the_extensions_of_a_database_but_no_settings():
     assert job.new_databases == {"postgres-fix": "postgres"}
     expected = DatabaseConfiguration(extensions=["postgis"])
     assert job.database_configurations["postgres-fix"] == expected
+    assert job.flags.databases == ["postgres-fix=DATABASE_URL"]
+    production.secrets[0].key = "url.postgres"
+    job = preview_job(GitPreviews(), branch, production, HttpRoute(), {"shop": shop})
+    assert job.flags.databases == ["postgres-fix=DATABASE_URL:postgres"]
 
 
 @pytest.mark.parametrize(
