@@ -157,11 +157,11 @@ remove_scripts() {
 # The archive appears by a rename, so an interrupted build leaves none.
 save_dependencies() {
   {
-    find . -name node_modules -prune -print
+    # Yarn 2 and later rewrite each package.json.
+    find . -name node_modules -prune -print -o -name package.json -print
     for file in package-lock.json pnpm-lock.yaml yarn.lock bun.lock .yarn/install-state.gz; do
       [ ! -f "$file" ] || echo "./$file"
     done
-    echo ./package.json
   } | tar -cf "$cache/modules-new" -T -
   mv "$cache/modules-new" "$cache/modules-$key.tar"
 }
