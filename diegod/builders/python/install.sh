@@ -139,6 +139,9 @@ install() {
     reset_if_changed "$({ echo "$archives" | describe_paths; compiler_variables; } | digest)" "$downloads"
     find_pip
     "install_with_$tool"
+    # A build that reuses the installation would lack the lock file that the tool has generated.
+    [ "$tool:$origin" != poetry:pyproject.toml ] || rm -f poetry.lock
+    [ "$tool" != uv ] || [ -e /diegod/source/uv.lock ] || rm -f "$DIEGOD_TOP/uv.lock"
     if [ -n "$server" ] && [ ! -x "$venv/bin/$server" ]; then
         echo "-----> Installing $server"
         pip_into "$venv" --no-compile "$server" ||
