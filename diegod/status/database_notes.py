@@ -138,6 +138,13 @@ def _outdated(database: Database, tools_version: int, now: float) -> Alarm | Non
     return _warning(database, OUTDATED, what, fix, update) if reasons else None
 
 
+def plugin_tools_note(database: Database, present: int, available: int) -> Alarm:
+    """Only a client has an engine's plugin, so the BBS cannot report this."""
+    what = f"has version {present} of the tools of the plugin {database.engine}, not {available}"
+    fix, update = "update it, which restarts its server", database_command(database, "db update")
+    return _warning(database, OUTDATED, what, fix, update)
+
+
 def _warning(database: Database, kind: str, what: str, fix: str, command: str) -> Alarm:
     about = f"{database.domain}/{database.name}"
     return Alarm(

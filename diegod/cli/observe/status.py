@@ -17,8 +17,7 @@ from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.deploy.databases.inspection import with_definition
 from diegod.deploy.databases.records import StoredDatabase, list_databases
-from diegod.deploy.databases.summary import DatabaseSummary, summary_of
-from diegod.engines.valkey_fault import transaction_alarms
+from diegod.deploy.databases.summary import DatabaseSummary, definition_alarms, summary_of
 from diegod.models.cluster.alarms import alarm_text
 from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.errors import DomainError
@@ -117,7 +116,7 @@ async def status(
         volumes = await _replicated_volumes(client, health.cells)
         stored = await _databases(client) if reply.bbs.cluster_format >= _DATABASE_FORMAT else []
     databases = None if stored is None else [*map(summary_of, stored)]
-    for alarm in transaction_alarms(each.lrp for each in stored or () if each.lrp):
+    for alarm in (alarm for each in stored or () for alarm in definition_alarms(each)):
         reply.bbs.known_alarms.append(alarm)
         reply.bbs.alarms.append(alarm_text(alarm))
     if not is_read:
@@ -227,6 +226,7 @@ async def _databases(client: "Client") -> list[StoredDatabase] | None:
         return [
             await with_definition(client, each)
             if each.record.tools_version < TOOLS_VERSION
+            or (each.known_engine and each.known_engine.tools)
             else each
             for each in await list_databases(client, with_reports=True)
         ]

@@ -1,6 +1,6 @@
 """The state of a database, as the CLI, the SDK and the dashboard show it. Pure."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -15,9 +15,11 @@ from diegod.engines.valkey_fault import transaction_alarms
 from diegod.models.databases.failovers import cause_text
 from diegod.models.replication.directories import is_replicated
 from diegod.specs.databases.credentials import Binding
-from diegod.status.database_notes import finishing_command, operation_name
+from diegod.specs.databases.tool_bundle import plugin_tools_version
+from diegod.status.database_notes import finishing_command, operation_name, plugin_tools_note
 from diegod.status.replicas import IsPresent
 from diegod.status.volume_alarms import ready_replicas
+from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.database_pb2 import (
     ActivityReport,
     DatabaseFailover,
@@ -156,6 +158,15 @@ def _json_value(value: object) -> object:
     return list(value) if isinstance(value, tuple) else value
 
 
+def definition_alarms(database: StoredDatabase) -> Iterator[Alarm]:
+    """Yield the alarms that a client derives from the server's definition, if it has read that."""
+    lrp, engine = database.lrp or DesiredLrp(), database.known_engine
+    yield from transaction_alarms([lrp])
+    present = plugin_tools_version(lrp.definition)
+    if engine and 0 < present < engine.tools_version and not database.record.is_preview:
+        yield plugin_tools_note(database.record, present, engine.tools_version)
+
+
 def summary_of(
     database: StoredDatabase,
     apps: Iterable[str] = (),
@@ -172,7 +183,7 @@ def summary_of(
     record, engine = database.record, database.known_engine
     name, _, rest = record.data_format.partition("-")
     directory = next(iter(status.volume.folders), VolumeFolder())
-    alarms = [*transaction_alarms([lrp])]
+    alarms = [*definition_alarms(database)]
     alarms += status.database.alarms if database.lrp and not lrp.stopped else ()
     summary = DatabaseSummary(
         name=database.name,

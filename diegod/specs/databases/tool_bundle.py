@@ -36,9 +36,7 @@ def mount_tools(work: LrpDefinition | TaskDefinition) -> None:
 
 def mount_plugin_tools(work: LrpDefinition | TaskDefinition, engine: DatabaseEngine) -> None:
     """Mount the modules of an engine's plugin, unless the definition has a later version."""
-    present = "".join(x.content for x in work.volume_mounted_files if x.path == _PLUGIN_FILE)
-    header = re.match(_PLUGIN_HEADER + "([0-9]{1,9})\n", present)
-    if not engine.tools or (header and int(header[1]) > engine.tools_version):
+    if not engine.tools or plugin_tools_version(work) > engine.tools_version:
         return
     package = engine.tools.partition(".")[0]
     sources = {**dict(tool_sources(package)), f"/{package}/__init__.py": ""}
@@ -46,9 +44,19 @@ def mount_plugin_tools(work: LrpDefinition | TaskDefinition, engine: DatabaseEng
         f"{_PLUGIN_HEADER}{engine.tools_version}\nfrom diegod.database_tools import install\n"
         f"{_installing(sources)}import {engine.tools} as tools\n"
     )
-    if bundle != present:
+    if bundle != _plugin_bundle(work):
         remove_where(work.volume_mounted_files, lambda each: each.path == _PLUGIN_FILE)
         work.volume_mounted_files.add(path=_PLUGIN_FILE, content=bundle)
+
+
+def plugin_tools_version(work: LrpDefinition | TaskDefinition) -> int:
+    """Return the version of the mounted modules of an engine's plugin, or 0 if there are none."""
+    header = re.match(_PLUGIN_HEADER + "([0-9]{1,9})\n", _plugin_bundle(work))
+    return int(header[1]) if header else 0
+
+
+def _plugin_bundle(work: LrpDefinition | TaskDefinition) -> str:
+    return "".join(x.content for x in work.volume_mounted_files if x.path == _PLUGIN_FILE)
 
 
 def _installing(sources: Mapping[str, str]) -> str:
