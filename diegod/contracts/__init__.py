@@ -25,4 +25,5 @@ INTERFACE_VERSION = 1
 #: Version 1.11 added `Owner.host`, `HasOwnSockets`, `diegod.backends.oci`, and a backend's network
 #: modes and memory overhead. It also gave strategies and filters parameters and measurements.
 #: Version 1.12 added `database` and `diegod.database_tools.api`.
-INTERFACE_MINOR = 12
+#: Version 1.13 added `SampleStatements.session_client`.
+INTERFACE_MINOR = 13

@@ -31,6 +31,9 @@ class SampleStatements(NamedTuple):
     write: str  # one transaction that stores NUMBER twice, in separate statements
     read: str  # returns each stored copy of each number
     privileged: tuple[str, ...]  # each works only for an administrator
+    #: Like `client`, if that waits for the end of its input. It runs each line as it arrives, in
+    #: one connection. Its output and its exit status are ignored. Since interface version 1.13.
+    session_client: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -40,7 +43,7 @@ class DatabaseEngine:
     name: str  # that of its plugin
     other_names: tuple[str, ...] = ()  # also accepted by --engine
     title: str
-    major: str
+    major: str  # the first numbers of its package's version, such as "17" or "3.5"
     memory_mb: int  # the default. It is halved on small servers
     memory_mb_min: int  # previews get this
     #: For a server with all data in memory: the size of the data that a memory limit allows.

@@ -34,5 +34,6 @@ VALKEY = ManagedEngine(
         write='eval "' + 2 * "redis.call('rpush', KEYS[1], NUMBER) " + '" 1 numbers',
         read="lrange numbers 0 -1",
         privileged=("acl setuser x on", "config set appendonly no", "shutdown"),
+        session_client='REDISCLI_AUTH=$PASSWORD valkey-cli -h "$HOST" --user "$ROLE"',
     ),
 )

@@ -13,14 +13,25 @@ from diegod.sdk import CommandResult, SyncCluster, SyncSandbox
 from diegod.specs.databases.credentials import Binding
 from diegod.world.programs import run_program
 
-_TIMEOUT_S = 600
+_TIMEOUT_S, _WAIT_S = 600, 180
 #: It logs each acknowledged number, and continues through a failure of the server.
 _WRITER = """
 n=$FIRST; : >/tmp/acknowledged
 while :; do
-    echo "$WRITE" | sed "s/NUMBER/$n/g" | sh -c "$CLIENT" && echo $n >>/tmp/acknowledged
+    if printf '%s\\n' "$WRITE" | sed "s/NUMBER/$n/g" | sh -c "$CLIENT" >/tmp/attempt 2>&1
+    then echo $n >>/tmp/acknowledged
+    else mv /tmp/attempt /tmp/error
+    fi
     n=$((n + 1))
-done >/dev/null 2>&1
+done
+"""
+#: It sends $BEFORE, and then $AFTER when the file appears.
+_SESSION = """
+{
+    printf '%s\\n' "$BEFORE"
+    until [ -e /tmp/resume ]; do sleep 0.2; done
+    printf '%s\\n' "$AFTER"
+} | sh -c "$SESSION"
 """
 
 
@@ -44,11 +55,11 @@ class DatabaseProbe:
         return result.stdout
 
     def write(self, number: int) -> None:
-        self.run(self._samples.write.replace("NUMBER", str(number)))
+        self.run(self._transaction(number))
 
     def numbers(self) -> set[int]:
         """Wait for the server, and return its numbers. Each transaction must be complete."""
-        self._wait_until('echo "$READ" | sh -c "$CLIENT" >/dev/null')
+        self._wait_until("""printf '%s\\n' "$READ" | sh -c "$CLIENT" >/tmp/error 2>&1""")
         copies = Counter(map(int, self.run(self._samples.read).split()))
         assert {number: n for number, n in copies.items() if n != 2} == {}
         return {*copies}
@@ -56,6 +67,7 @@ class DatabaseProbe:
     @contextmanager
     def writing(self, first: int) -> Iterator[None]:
         """Store consecutive numbers until the block ends."""
+        self.write(first - 1)  # a wrong sample fails here, with its error
         self._box.exec("rm -f /tmp/acknowledged")
         writer = self._box.start(_WRITER, env={"FIRST": str(first)})
         try:
@@ -63,12 +75,40 @@ class DatabaseProbe:
         finally:
             writer.stop("KILL")
 
+    @contextmanager
+    def session(self, before: int, after: int) -> Iterator[None]:
+        """In one connection, store a number now, and try to store another after the block."""
+        variables = {
+            "SESSION": self._samples.session_client or self._samples.client,
+            "BEFORE": self._transaction(before),
+            "AFTER": self._transaction(after),
+        }
+        session = self._box.start(_SESSION, env=variables)
+        yield
+        self._box.exec("touch /tmp/resume", check=True)
+        session.wait(timeout=_WAIT_S)
+
+    def sees(self, number: int, timeout_s: float) -> bool:
+        """Return whether the number is stored within this time."""
+        return self._holds(
+            f"""printf '%s\\n' "$READ" | sh -c "$CLIENT" | grep -qw {number}""", timeout_s
+        )
+
     def acknowledged(self, at_least: int = 0) -> set[int]:
         self._wait_until(f'[ "$(wc -l </tmp/acknowledged)" -ge {at_least} ]')
         return {*map(int, self._box.exec("cat /tmp/acknowledged", check=True).stdout.split())}
 
+    def _transaction(self, number: int) -> str:
+        return self._samples.write.replace("NUMBER", str(number))
+
     def _wait_until(self, condition: str) -> None:
-        self._box.exec(f"until {condition}; do sleep 0.2; done", timeout=180, check=True)
+        assert self._holds(condition, _WAIT_S), (
+            f"timed out. The client's last error: {self._box.exec('cat /tmp/error').stdout}"
+        )
+
+    def _holds(self, condition: str, timeout_s: float) -> bool:
+        loop = f"until {condition}; do sleep 0.2; done"
+        return self._box.exec(["timeout", str(timeout_s), "sh", "-c", loop]).exit_status == 0
 
 
 @contextmanager

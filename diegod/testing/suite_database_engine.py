@@ -153,3 +153,12 @@ class DatabaseEngineSuite:
                     assert new.numbers() == app.numbers()
                     assert old.attempt(read).exit_status, "the replaced password works"
                     assert unbound.attempt(read).exit_status, "the unbound role works"
+
+    def test_a_removed_role_loses_its_sessions(
+        self, database: _Database, app: DatabaseProbe
+    ) -> None:
+        with database.probe("leaving") as leaving, leaving.session(before=7, after=8):
+            if not app.sees(7, timeout_s=30):
+                pytest.skip("the client holds no session. Set SampleStatements.session_client")
+            database.cluster.db_unbind(database.name, f"task:{database.name}-leaving")
+        assert 8 not in app.numbers(), "remove_role has left the role's session open"

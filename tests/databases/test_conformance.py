@@ -28,11 +28,11 @@ def backups(cluster, tmp_path_factory):
         yield
 
 
-def run_suite(db, directory, engine):
+def run_suite(db, directory, engine, *flags):
     """Return the counts of the results, and the output. Plugins in `directory` are installed."""
     options = (f"--diegod-database-engine={engine}", "--diegod-report=report.json", "-q")
     done = subprocess.run(
-        [sys.executable, "-m", "pytest", "-pno:cacheprovider", *options],
+        [sys.executable, "-m", "pytest", "-pno:cacheprovider", *options, *flags],
         env={**db.cluster.dev.terminal.environ, "PYTHONPATH": str(directory)},
         cwd=directory,
         capture_output=True,
@@ -48,22 +48,26 @@ def install_template(directory, changes):
     for name, text in plugin_files("database-engine", "acme").items():
         (directory / name).parent.mkdir(exist_ok=True)
         (directory / name).write_text(text)
-    tools = directory / "diegod_acme/tools.py"
     for old, new in changes.items():
-        assert old in tools.read_text()
-        tools.write_text(tools.read_text().replace(old, new))
+        (file,) = (x for x in directory.glob("diegod_acme/*.py") if old in x.read_text())
+        file.write_text(file.read_text().replace(old, new))
     (metadata := directory / "diegod_acme-0.1.dist-info").mkdir()
     (metadata / "METADATA").write_text("Name: diegod-acme\nVersion: 0.1\n")
     (metadata / "entry_points.txt").write_text("[diegod]\nacme = diegod_acme\n")
 
 
+def with_plugins(db, directory):
+    terminal = db.cluster.dev.terminal.with_environ(PYTHONPATH=str(directory))
+    return Databases(replace(db.cluster, dev=replace(db.cluster.dev, terminal=terminal)))
+
+
 @pytest.mark.parametrize(
     ("engine", "expected"),
     [
-        ("postgres", {"proved": 6}),
-        ("mariadb", {"proved": 6}),
-        ("valkey", {"proved": 5, "declared": 1}),
-        ("acme", {"proved": 4, "declared": 2}),
+        ("postgres", {"proved": 7}),
+        ("mariadb", {"proved": 7}),
+        ("valkey", {"proved": 6, "declared": 1}),
+        ("acme", {"proved": 5, "declared": 2}),
     ],
 )
 def test_an_engine_passes_the_suite(db, tmp_path, engine, expected):
@@ -75,13 +79,46 @@ def test_an_engine_passes_the_suite(db, tmp_path, engine, expected):
 def test_the_suite_fails_a_flawed_engine(db, tmp_path):
     install_template(tmp_path, FLAWS)
     counts, output = run_suite(db, tmp_path, "acme")
-    assert counts == {"failed": 4, "declared": 2}, output
+    assert counts == {"failed": 5, "declared": 2}, output
+
+
+def test_the_suite_fails_an_engine_that_leaves_sessions_open(db, tmp_path):
+    install_template(tmp_path, {'"deluser", role': '"setuser", role, "off"'})
+    counts, output = run_suite(db, tmp_path, "acme", "-k", "sessions")
+    assert (counts, "has left the role's session open" in output) == ({"failed": 1}, True), output
+
+
+def test_a_sample_reaches_the_client_unchanged_and_its_error_is_shown(db, tmp_path):
+    """dash's echo would change the backslash. The version has two numbers."""
+    write = '"rpush numbers NUMBER NUMBER"'
+    for name, sample, expected, text in (
+        ("escape", r'r"rpush num\bers NUMBER NUMBER"', "proved", ""),
+        ("mistake", '"rpusk numbers NUMBER NUMBER"', "failed", "unknown command 'rpusk'"),
+    ):
+        (directory := tmp_path / name).mkdir()
+        install_template(directory, {write: sample, 'major="8"': 'major="8.0"'})
+        counts, output = run_suite(db, directory, "acme", "-k", "killed")
+        assert (counts, text in output) == ({expected: 1}, True), output
+
+
+def test_a_plugins_outdated_tools_are_reported(db, tmp_path):
+    authors = []
+    for version in ("1", "2"):
+        (directory := tmp_path / version).mkdir()
+        install_template(directory, {"tools_version=1": f"tools_version={version}"})
+        authors.append(with_plugins(db, directory))
+    earlier, later = authors
+    earlier.run("create", "cache", "--engine", "acme")
+    report = "version 1 of the tools of the plugin acme, not 2"
+    assert report in later.run("show", "cache").out
+    assert report in " ".join(later.cluster.run("status", "--check").out.split())
+    later.run("update", "cache")
+    assert "of the plugin" not in later.run("show", "cache").out + earlier.run("show", "cache").out
 
 
 def test_a_client_without_the_plugin_lists_its_database_and_retains_the_binding(db, tmp_path):
     install_template(tmp_path, {})
-    cluster, terminal = db.cluster, db.cluster.dev.terminal.with_environ(PYTHONPATH=str(tmp_path))
-    author = Databases(replace(cluster, dev=replace(cluster.dev, terminal=terminal)))
+    cluster, author = db.cluster, with_plugins(db, tmp_path)
     entry = {
         "name": "page",
         "memory": "64M",
