@@ -67,8 +67,8 @@ WORKING = {
     "other engines": (
         "SET SQL_MODE='TRADITIONAL';\nCREATE TABLE t (n int) ENGINE=MyISAM;\nDELIMITER ;;\n"
         "/*!50003 SET sql_mode = 'STRICT_TRANS_TABLES,NO_ENGINE_SUBSTITUTION' */ ;;\n"
-        "CREATE PROCEDURE p() BEGIN\nCREATE TEMPORARY TABLE s ENGINE=MEMORY SELECT 42 n;\n"
-        "SELECT n FROM s;\nEND ;;\n",
+        "CREATE PROCEDURE p() BEGIN\nCREATE TEMPORARY TABLE s ENGINE=MEMORY ROW_FORMAT=FIXED\n"
+        "SELECT 42 n;\nSELECT n FROM s;\nEND ;;\n",
         "call p()",
         "42",
     ),

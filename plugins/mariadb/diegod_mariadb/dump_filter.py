@@ -41,6 +41,7 @@ _CODE = _pattern(
     r"(?:NAME\.)?(NAME)"
 )
 _TABLE = _pattern(r"(?:(CREATE) (?:OR REPLACE )?|ALTER )TABLE\b")
+_INNER_TABLE = re.compile(rb"(?i)\bCREATE\s++(?:TEMPORARY\s++)?TABLE\b")
 _ROWS = _pattern(
     r"(?:INSERT|REPLACE)\b (?:(?:LOW_PRIORITY|DELAYED|IGNORE|INTO)\b )*NAME(?:\.NAME)? "
     r"(?:\((?: NAME ,?)*\) )?VALUES?\b"
@@ -163,7 +164,9 @@ class DumpFilter:
             before += self.collations.before_table(self._current, text)
         elif code:
             before += self.collations.changes(self._current)
-        return self._ended(*before) + (self._edited(text, _TABLE_WORDS) if table else text)
+        if table or _INNER_TABLE.search(text):
+            text = self._edited(text, _TABLE_WORDS)
+        return self._ended(*before) + text
 
     def _finish(self) -> bytes:
         self.marks += 1
