@@ -89,7 +89,7 @@ def test_all_databases_of_rails_are_exported_and_imported_together(db, tmp_path)
 def test_an_export_waits_for_a_stalled_reader(db):
     rows(db, "shop", "create table t select repeat('x', 1000) a from seq_1_to_100000")
     start = db.cluster.dev.terminal.start
-    with start("db", "export", "shop", "-", stdout=subprocess.PIPE) as export:
+    with start("db", "export", "shop", "-") as export:
         export.stdout.read(1)
         time.sleep(70)  # MariaDB's own limit is 60 s
         assert export.stdout.read().count(b"x" * 1000) == 100_000
