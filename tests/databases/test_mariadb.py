@@ -100,7 +100,7 @@ def test_a_failed_import_leaves_an_empty_database(db):
     for dump, expected in (
         (MYSQL_8[: MYSQL_8.index(b"-- Final view")], "truncated"),
         (MYSQL_8 + b"create table t (a text collate utf8mb4_ja_0900_zz);", "'utf8mb4_ja_0900_zz'"),
-        (MYSQL_8 + b"\\! echo ran\n", "Unknown command"),
+        (MYSQL_8 + b"\\! echo ran;\n", "Unknown command"),
         (MYSQL_8 + b"system echo ran;\n", "are never run"),
         (MYSQL_8 + b"source /etc/hostname;\n", "are never run"),
         (MYSQL_8 + b"load data local infile '/etc/hostname' into table changes;", "local"),
