@@ -6,7 +6,6 @@ Each test is skipped unless the backend lists its feature in `Capabilities.mount
 import os
 import re
 import shutil
-import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from diegod.contracts.backend import BackendError, ContainerBackend, ContainerOp
 from diegod.testing.backend_bench import Bench, output
 from diegod.testing.capability_skips import declared
 from diegod.testing.suite_fixtures import SuiteFixtures
+from diegod.world.programs import run_program
 
 
 def _volume(parent: Path) -> Path:
@@ -30,7 +30,7 @@ def _copy_flock(volume: Path) -> str:
     """Copy the host's flock, which busybox can lack. Return its command for a mount at /data."""
     if (program := shutil.which("flock")) is None:
         pytest.skip("needs flock, of util-linux")
-    listed = subprocess.run(["ldd", program], capture_output=True, text=True, check=False).stdout
+    listed = run_program(["ldd", program], 30.0).text
     files = [
         Path(shutil.copy(each, volume)).name for each in (program, *re.findall(r"/\S+", listed))
     ]
