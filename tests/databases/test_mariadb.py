@@ -104,7 +104,7 @@ def test_a_failed_import_leaves_an_empty_database(db):
         (MYSQL_8 + b"system echo ran;\n", "are never run"),
         (MYSQL_8 + b"source /etc/hostname;\n", "are never run"),
         (MYSQL_8 + b"load data local infile '/etc/hostname' into table changes;", "local"),
-        (MYSQL_8 + b"do 0; create user x;", "permissions of a binding"),
+        (MYSQL_8 + b"execute immediate 'create user x';", "permissions of a binding"),
         (MYSQL_8 + b"USE `two`;\nCREATE TABLE t (a int);\n", "--only"),
         ((DUMPS / "heroku.sql").read_bytes(), "a PostgreSQL dump"),
     ):
