@@ -25,5 +25,6 @@ INTERFACE_VERSION = 1
 #: Version 1.11 added `Owner.host`, `HasOwnSockets`, `diegod.backends.oci`, and a backend's network
 #: modes and memory overhead. It also gave strategies and filters parameters and measurements.
 #: Version 1.12 added `database` and `diegod.database_tools.api`.
-#: Version 1.13 added `SampleStatements.session_client`.
+#: Version 1.13 added `Capabilities.shared_file_locks`, `EngineTools.import_databases` and
+#: `SampleStatements.session_client`.
 INTERFACE_MINOR = 13

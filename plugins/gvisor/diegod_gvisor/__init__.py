@@ -38,7 +38,7 @@ def diegod_backends() -> Iterator[BackendPlugin]:
     properties = {key: known[key] for key in known if key not in HOST_KERNEL_SETTINGS}
     yield BackendPlugin(
         name="gvisor",
-        interface_version="1.11",
+        interface_version="1.13",
         factory=_create_backend,
         description="runs each container under its own kernel, with gVisor",
         settings_schema={**SETTINGS_SCHEMA, "properties": properties},
