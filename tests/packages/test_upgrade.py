@@ -173,6 +173,9 @@ def test_a_database_of_each_engine_survives_an_upgrade_from_0_6(site, package, t
         m1.run(f"{RUN} --stable-for 5s", timeout_s=600)
         assert (versions(m1), contents(), containers()) == ([__version__], rows, before)
         for engine in ENGINES:
+            wait_for_output(
+                m1, f"diegod status | grep -o 'db update {engine}'", f"db update {engine}"
+            )
             m1.run(f"diegod db update {engine}", timeout_s=600)
     assert contents() == rows
     wait_for_health(m1)
