@@ -8,7 +8,6 @@ server removes the tables when that row exists without the import's lock.
 import io
 import os
 import re
-import secrets
 import signal
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -180,7 +179,8 @@ def _all_or_nothing(client: Client, names: Sequence[str]) -> Iterator[None]:
         if _counts(client, names)[1]:
             raise api.NotEmptyError
         _apply_collations(client)  # the database can be new since the last import
-        number, others = 1 + secrets.randbelow(10**9), [*map(quoted_name, names[1:])]
+        number = int(_run(client, "select cast(1 + rand() * 1e9 as unsigned)"))
+        others = [*map(quoted_name, names[1:])]
         try:
             _run(client, f"insert into {_UNFINISHED} values ({number}); commit")
             present = [*map(quoted_name, _run(client, "show databases").splitlines())]
