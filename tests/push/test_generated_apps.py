@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.root, pytest.mark.cluster]
 @pytest.mark.ci
 def test_a_django_app_deploys_with_postgres_and_migrations(cluster, database):
     record_commit_times(database)
-    database.run("import", "db", str(DUMPS / "heroku.sql"))
+    database.run("import", "db", str(DUMPS / "heroku.sql"), "--row-security", "enforce:public")
     app = generated_apps.generate_django(cluster)
     procfile = "web: gunicorn shop.wsgi\nrelease: python manage.py migrate\n"
     cluster.write("django", {"Procfile": procfile})

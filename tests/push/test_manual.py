@@ -2,7 +2,6 @@
 
 import json
 import re
-import shutil
 from pathlib import Path
 
 import pytest
@@ -85,7 +84,9 @@ def test_an_app_moves_from_heroku_after_a_trial(cluster):
     old = {"DATABASE_URL": "postgres://old.example/db", "PORT": "5000", "HEROKU_APP_ID": "1"}
     files = {"shop/app.py": MOVED, "shop/requirements.txt": "flask\ngunicorn\n"}
     directory = cluster.write("moved", {**files, "shop.json": json.dumps(values | old)})
-    shutil.copy(ROOT / "tests/databases/dumps/heroku.sql", directory / "latest.dump")
+    dump = (ROOT / "tests/databases/dumps/heroku.sql").read_bytes()
+    # A policy for a role of the source would need a flag, which most dumps do not.
+    (directory / "latest.dump").write_bytes(re.sub(rb"CREATE POLICY analysts .*", b"", dump))
     terminal = cluster.dev.terminal.with_environ(DIEGOD_DOMAIN="moved")
     script = f"set -e; cd {directory}\n{shell_example('from-heroku.md', 'Import and push')}"
     for _ in ("the trial", "the move"):
