@@ -24,7 +24,7 @@ TargetArgument = Annotated[
 ]
 
 
-@verb(app, "bind", finds_names=True)
+@verb(app, "bind", finds_names=True, common="--as --scheme --replace --read-only --from -d")
 async def bind(
     session: Session,
     name: NameArgument,
