@@ -13,7 +13,7 @@ from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, TaskDefinition
 RELEASES = Path(__file__).parents[3] / "releases"
 #: Fields since format 3 on which no cell and no router acts.
 CONTROL_PLANE_FIELDS = {
-    "Placement.parameters",
+    *("Placement.parameters", "VolumeMount.no_locks"),
     *("TaskDefinition.array", "ArrayDefinition.indexes", "ArrayDefinition.max_running"),
     *("DomainQuota.max_priority", "UpdatePolicy.max_crashes"),
     *("UpdatePolicy.allow_standbys", "Dependency.optional"),
