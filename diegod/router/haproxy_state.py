@@ -79,8 +79,7 @@ def router_proxy(
     backends.update(handover_backends())
     owners, routes, all_rules = http.owners.copy(), http.entries.copy(), http.shared_rules()
     tls_port = listeners.passthrough_port
-    if listeners.https_defaults.redirect:
-        all_rules += RouteRules(files=certified_names_file(served_names(table)))
+    all_rules += RouteRules(files=certified_names_file(served_names(table)))
     for tcp in table.tcp:
         if tcp.external_port in listeners.ports:
             name = slot_backend(slots[port_name(tcp.to)])

@@ -39,7 +39,7 @@ class RouteOptionFlags:
 
     https_redirect: Annotated[
         bool | None,
-        _switch("https-redirect", "Redirect HTTP to HTTPS (default: the router's setting)."),
+        _switch("https-redirect", "Redirect HTTP to HTTPS (default: with a certificate)."),
     ] = None
     hsts: Annotated[
         str | None,
@@ -283,8 +283,6 @@ def _unset(routes: Routes, route: HttpRoute, text: str, *, adds_networks: bool) 
     elif colon:
         was_set = _remove_entry(route, option, entry)
     else:
-        if option == "https-redirect":
-            route.https_redirect_when_certified = False
         route.ClearField(_FIELD_OF_OPTION[option])  # type: ignore[arg-type]
         return
     if colon and not was_set:

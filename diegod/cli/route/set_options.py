@@ -35,8 +35,8 @@ async def set_options(session: Session, ref: RouteArgument, flags: RouteOptionFl
     entry with the same name. No instance is restarted.
 
     Examples:
-        # Redirect HTTP to HTTPS, and www.example.com to example.com
-        diegod route set example.com --https-redirect --redirect-from www.example.com
+        # Redirect www.example.com to example.com
+        diegod route set example.com --redirect-from www.example.com
 
         # Require a password and an address in the office network
         diegod route set example.com/admin --basic-auth staff --allow-from 192.0.2.0/24

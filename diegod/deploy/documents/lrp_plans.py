@@ -10,6 +10,7 @@ from diegod.deploy.lookup.workloads import stored_lrp
 from diegod.models.definitions.image_reference import is_same_image
 from diegod.models.definitions.in_place import changed_in_place
 from diegod.models.errors import Reason
+from diegod.models.network.route_options import keep_redirects
 from diegod.models.network.routes import new_route_problems
 from diegod.models.network.workload_names import distinct_name, name_of, set_identity
 from diegod.models.validation.admission import fill_defaults
@@ -31,9 +32,10 @@ async def lrp_plan_of(client: "Client", definition: LrpDefinition, *, starts: bo
     definition = deepcopy(definition)
     if found is not None and not distinct_name(definition):
         set_identity(definition, found.desired_lrp.process_guid, found.desired_lrp.name)
+    routes_before = found.desired_lrp.definition.routes if found else Routes()
+    keep_redirects(definition.routes, routes_before)  # as the BBS does
     new = deepcopy(definition)
     fill_defaults(new)
-    routes_before = found.desired_lrp.definition.routes if found else Routes()
     if problems := [*new_route_problems("routes", new.routes, routes_before)]:
         raise DeployError(
             Reason.INVALID_REQUEST, f"{name_of(new)} is not valid", [str(each) for each in problems]

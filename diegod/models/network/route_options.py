@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from diegod.v1.definition_pb2 import HttpRoute, Routes
 
-#: The fields that select a route and its target, and the default that a push sets.
+#: The fields that select a route and its target, and the default that a new route gets.
 _NOT_OPTIONS = ("hostname", "path", "port", "https_redirect_when_certified")
 #: The options that restrict who may use a route.
 PROTECTION = ("basic_auth_secret", "allow_from")
@@ -70,6 +70,23 @@ def keep_options(routes: Routes, before: Routes) -> None:
     for route in routes.http:
         if not option_fields(route) and (old := same_route(route, before)):
             _copy_options(route, old)
+
+
+def redirect_new_routes(routes: Routes, before: Routes) -> None:
+    """Make each route that `before` lacks redirect to HTTPS once it has a certificate."""
+    for route in filter(_has_default_redirect, routes.http):
+        route.https_redirect_when_certified |= same_route(route, before) is None
+
+
+def keep_redirects(routes: Routes, before: Routes) -> None:
+    """Retain the redirect that each route got when it was new."""
+    for route in filter(_has_default_redirect, routes.http):
+        if old := same_route(route, before):
+            route.https_redirect_when_certified |= old.https_redirect_when_certified
+
+
+def _has_default_redirect(route: HttpRoute) -> bool:
+    return not route.HasField("https_redirect") and route.protocol != HttpRoute.TLS
 
 
 def keep_protection(routes: Routes, before: Routes, ports: Sequence[int]) -> list[HttpRoute]:

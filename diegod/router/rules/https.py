@@ -38,17 +38,16 @@ def https_rules(options: HttpOptions, router: RouterHttps) -> RouteRules:
 
 
 def certified_names_file(names: Iterable[str]) -> dict[str, bytes]:
-    """The file that the default redirect reads."""
+    """The file that the redirects of passwords and of the router's default read."""
     return {_NAMES_FILE: "".join(f"{name}\n" for name in sorted(set(names))).encode()}
 
 
 def _redirect(options: HttpOptions, router: RouterHttps) -> Iterable[str]:
-    if options.https_redirect or (
-        options.https_redirect is None and router.defaults.redirect and router.behind_proxy
-    ):
+    is_default = options.https_redirect is None and router.defaults.redirect
+    if options.https_redirect or (is_default and router.behind_proxy):
         conditions = [_IS_HTTP]
-    elif options.https_redirect is None and router.defaults.redirect:
-        # A default must not make a site unreachable before it has a certificate.
+    elif is_default or options.basic_auth is not None:  # no option exempts a password
+        # These redirects must not make a site unreachable before it has a certificate.
         names = ("var(txn.host)", """'var(txn.host),regsub("^[^.]+","*")'""")
         conditions = [f"{_IS_HTTP} {{ {name} -m str -f {_NAMES_FILE} }}" for name in names]
     else:

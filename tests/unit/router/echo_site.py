@@ -12,7 +12,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-from diegod.contracts.routes import Certificate, HttpRoute, RouteTable, RouteTarget, ServicePort
+from diegod.contracts.routes import HttpRoute, RouteTable, RouteTarget, ServicePort
 from diegod.process.ports import free_ports
 from diegod.router.haproxy_emitter import HaproxyEmitter
 
@@ -95,9 +95,9 @@ class EchoRouter:
         ports = {"http_port": self.http_port, "https_port": self.https_port}
         self.emitter = HaproxyEmitter(directory, {"address": "127.0.0.1", **ports, **settings})
 
-    async def serve(self, *routes: HttpRoute, certificates: tuple[Certificate, ...] = ()) -> None:
+    async def serve(self, *routes: HttpRoute, **table: Any) -> None:
         ports = tuple(each.to for each in routes)
-        await self.emitter.emit(RouteTable(ports, routes, certificates=certificates))
+        await self.emitter.emit(RouteTable(ports, routes, **table))
 
     async def send(
         self,

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from diegod.contracts.routes import Certificate, HttpOptions, HttpRoute
+from diegod.contracts.routes import BasicAuth, BasicAuthUser, Certificate, HttpOptions, HttpRoute
 from tests.unit.router.echo_site import Echoed, EchoRouter, echo_service
 from tests.unit.router.real_proxy import needs_haproxy
 from tests.unit.router.self_signed import self_signed
@@ -63,6 +63,28 @@ async def test_a_trusted_proxy_that_terminates_tls_causes_no_loop(folder: Path) 
         assert (await router.send("b.example", "/", {"X-Forwarded-Proto": "https"})).status == 200
         plain = await router.send("b.example", "/", {"X-Forwarded-Proto": "http"})
         assert redirect(plain) == (301, "https://b.example/")
+
+
+async def test_a_name_with_a_certificate_never_prompts_for_a_password_over_http(folder: Path):
+    router = EchoRouter(folder, trusted_proxies=["127.0.0.1/32"])
+    staff = BasicAuth("default/staff", (BasicAuthUser("ann", "sha1", "00"),), "salt")
+    with echo_service() as web:
+        redirects = {"x.a.example": None, "no.a.example": False, "*.example": None}
+        routes = [
+            HttpRoute(host, "/", web, HttpOptions(https_redirect=value, basic_auth=staff))
+            for host, value in redirects.items()
+        ]
+        await router.serve(*routes)
+        assert (await router.send("x.a.example")).status == 401
+        await router.serve(*routes, certificates=CERTIFICATES, acme_thumbprint="print")
+        for host in ("x.a.example", "no.a.example", "b.example"):
+            plain = await router.send(host)
+            assert redirect(plain) == (301, f"https://{host}/")
+            assert plain.headers["WWW-Authenticate"] is None
+            assert (await router.send(host, tls=True)).status == 401
+            assert (await router.send(host, "/", {"X-Forwarded-Proto": "https"})).status == 401
+            assert (await router.send(host, "/.well-known/acme-challenge/t")).status == 200
+        assert (await router.send("uncertified.example")).status == 401
 
 
 async def test_a_redirect_to_another_name_changes_nothing_else(folder: Path) -> None:

@@ -5,13 +5,19 @@ from functools import partial
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import limits
+from diegod.models.definitions.field_formats import CERTIFIED_REDIRECTS
 from diegod.models.definitions.in_place import changed_in_place
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.lifecycle.instance_counts import instance_counts
 from diegod.models.network.host_names import hostname_problems
 from diegod.models.network.moved_routes import apply_moves
-from diegod.models.network.route_options import keep_options, keep_protection
+from diegod.models.network.route_options import (
+    keep_options,
+    keep_protection,
+    keep_redirects,
+    redirect_new_routes,
+)
 from diegod.models.network.routes import claims
 from diegod.models.validation import admission
 from diegod.models.validation.defaults import value_of
@@ -266,7 +272,7 @@ class LrpService:
             return latest_definition(state, row).rootfs if row and row.HasField("waiting") else ""
 
     def _admit_routes(self, request: api.DesireLrpRequest, present: LrpDefinition) -> None:
-        """Validate an LRP's routes. Raises DomainError."""
+        """Validate an LRP's routes, and complete their options. Raises DomainError."""
         routes = request.definition.routes
         with self._handle.state() as state:
             row = state.desired_lrp(present.process_guid) if present.process_guid else None
@@ -278,6 +284,9 @@ class LrpService:
                 raise invalid(problems)
             if not request.replace_route_options:
                 keep_options(routes, before.routes)
+            keep_redirects(routes, before.routes)
+            if state.cluster_format() >= CERTIFIED_REDIRECTS.cluster_format:
+                redirect_new_routes(routes, before.routes)
             check_preview_access(state, request.definition)
 
     def _check_lrp_limit(self) -> None:

@@ -35,3 +35,10 @@ async def test_a_document_stored_by_an_earlier_release_shows_no_change():
     assert (await lrp_plan_of(_client(stored), asked)).action is Action.SCALE
     asked.check_definition.checks[0].interval_ms = 5000
     assert (await lrp_plan_of(_client(stored), asked)).action is Action.UPDATE
+
+
+async def test_the_redirect_that_a_new_route_got_is_not_a_change():
+    asked, stored = (an_lrp(instances=2, routes={"http": [{"hostname": "a.test"}]}) for _ in "12")
+    stored.routes.http[0].https_redirect_when_certified = True
+    fill_defaults(stored)
+    assert (await lrp_plan_of(_client(stored), asked)).action is Action.NONE

@@ -40,6 +40,27 @@ async def test_options_change_in_place(teams):
     )
 
 
+def redirects(row) -> list[bool]:
+    return [each.https_redirect_when_certified for each in row.routes.http]
+
+
+async def test_a_new_route_redirects_to_https_and_an_update_retains_that(teams):
+    first = await store(teams, web())
+    assert redirects(first) == [True]
+    assert await store(teams, web()) == first
+    assert redirects(await store(teams, web(128, sticky=True))) == [True]
+
+
+async def test_an_update_adds_the_redirect_only_to_new_routes(teams):
+    await store(teams, web(https_redirect=False))
+    assert redirects(await store(teams, web())) == [False]  # as a route of an earlier release
+    more = web(128)
+    more.routes.http.add(hostname="new.test")
+    more.routes.http.add(hostname="plain.test", https_redirect=False)
+    more.routes.http.add(hostname="tls.test", protocol=HttpRoute.TLS)
+    assert redirects(await store(teams, more)) == [False, True, False, False]
+
+
 async def test_a_client_that_does_not_know_options_cannot_remove_them(teams):
     await store(teams, web(allow_from=["::1"]))
     assert (await store(teams, web(128), replace=False)).routes.http[0].allow_from == ["::1"]
