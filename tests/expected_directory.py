@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from diegod.internal.v1.ring_pb2 import ServiceInstance
-from diegod.models.network.reachability import AccessPolicy, Callee, Scope, declared_ports
+from diegod.models.network.reachability import AccessPolicy, Callee, Scope
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.raftbbs.api.cluster.network_policy import network_policy
 from diegod.raftbbs.store.state import StateView
@@ -95,7 +95,7 @@ def _domains(row: DesiredLrp | Task) -> set[str]:
 
 def _is_reachable(row: DesiredLrp, served: set[str], access: AccessPolicy) -> bool:
     scope = Scope.of(row.domain, row.networks)
-    callee = Callee(scope, row.name or row.process_guid, declared_ports(row.ports))
+    callee = Callee.of_lrp(scope, row.name or row.process_guid, row.ports)
     callers = (Scope.of(domain) for domain in (*served, "any other domain"))
     return bool(served & _domains(row)) or any(
         access.access(caller, callee).is_any for caller in callers

@@ -109,8 +109,8 @@ class Domains:
     ) -> record_pb2.Domain:
         """Close a domain to the containers of other domains, and return the domain. Admins only.
 
-        False opens it, and None makes it follow `[network] isolate_domains`. Isolation is rejected
-        while a cell cannot enforce it.
+        False opens it. None isolates it as a new domain is isolated, so that its shared networks
+        stay open. True is rejected while a cell cannot enforce isolation.
 
         `confined=True` also closes all other domains to this domain's containers. False removes
         that restriction, and None leaves it unchanged.

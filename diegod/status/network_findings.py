@@ -7,6 +7,7 @@ from diegod.models.definitions.features import PORT_FILTER
 from diegod.models.network.enforcement import (
     can_confine,
     can_isolate,
+    can_isolate_by_default,
     has_joined,
     isolation_obstacle,
 )
@@ -17,7 +18,7 @@ from diegod.v1.cluster_pb2 import GetNetworkReply
 from diegod.v1.record_pb2 import Cell, ContainerSubnet, NetworkNode, PeerProblem
 
 HOST_PORTS, ISOLATION = "host ports", "isolation"
-SUBNET_NOT_ROUTED = "subnet_not_routed"
+SUBNET_NOT_ROUTED, ADVICE = "subnet_not_routed", "isolation_recommended"
 #: The first cluster format that has a cluster network.
 _NETWORK_FORMAT = 4
 
@@ -60,16 +61,27 @@ def _unfiltered_cells(
         yield NetworkFinding(HOST_PORTS, "unfiltered", old, text, "upgrade diegod there")
 
 
-def isolation_advice(network: GetNetworkReply) -> Iterator[NetworkFinding]:
-    """Recommend isolation if domains separate users, but no domain separates containers."""
-    if network.has_restricted_users and not AccessPolicy(network.policy).isolates_any:
+def isolation_advice(network: GetNetworkReply, cells: Sequence[Cell]) -> Iterator[NetworkFinding]:
+    """Report where the default isolation does not apply, although no admin has chosen that."""
+    policy, nodes = AccessPolicy(network.policy), {node.cell_id: node for node in network.nodes}
+    if names := sorted(policy.open_since_upgrade):
+        name = names[0] if len(names) == 1 else "NAME"
         yield NetworkFinding(
             ISOLATION,
-            "isolation_recommended",
+            ADVICE,
             (),
-            "users are restricted to domains, but their containers can reach every domain",
-            "diegod domain isolate NAME, or set [network] isolate_domains = true on the BBS",
+            f"other domains can reach the declared ports of {named(names)}, as before the upgrade",
+            f"diegod domain isolate {name} --default (or --off, to leave it open)",
         )
+    joined = [each for each in cells if has_joined(each, nodes.get(each.cell_id))]
+    unable = [each for each in joined if not can_isolate_by_default(each, nodes[each.cell_id])]
+    # Without a container backend, a cluster isolates nothing. That matters only between teams.
+    is_expected = len(unable) < len(joined) or network.has_restricted_users
+    if unable and is_expected and network.policy.isolate_new_domains and not policy.isolates_any:
+        why, fix = isolation_obstacle(unable[0], nodes[unable[0].cell_id])
+        ids = tuple(each.cell_id for each in unable)
+        text = f"the workloads on {named(ids)} can reach other domains: {why}"
+        yield NetworkFinding(ISOLATION, ADVICE, ids, text, fix)
 
 
 def host_port_findings(network: GetNetworkReply, cells: Sequence[Cell]) -> Iterator[NetworkFinding]:

@@ -1806,6 +1806,7 @@ class PortMapping(_message.Message):
     UDP_FIELD_NUMBER: _builtins.int
     HOST_PORT_FIELD_NUMBER: _builtins.int
     PUBLIC_FIELD_NUMBER: _builtins.int
+    INFERRED_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     """A unique name of the characters [a-z0-9_]. The container gets the variable DIEGOD_PORT_<NAME>"""
     container_port: _builtins.int
@@ -1816,6 +1817,8 @@ class PortMapping(_message.Message):
     """A fixed port on the cell, which limits the LRP to one instance per cell. Omitted: the cell picks a free port"""
     public: _builtins.bool
     """Whether clients outside the cluster may connect to the free port that the cell picks. Omitted: only if the cluster's `publish-all` is true"""
+    inferred: _builtins.bool
+    """`compose up` took the port from the image. Other domains reach it only through an allow rule or a shared network"""
     def __init__(
         self,
         *,
@@ -1824,10 +1827,11 @@ class PortMapping(_message.Message):
         udp: _builtins.bool = ...,
         host_port: _builtins.int = ...,
         public: _builtins.bool | None = ...,
+        inferred: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_public", b"_public", "public", b"public"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_public", b"_public", "container_port", b"container_port", "host_port", b"host_port", "name", b"name", "public", b"public", "udp", b"udp"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_public", b"_public", "container_port", b"container_port", "host_port", b"host_port", "inferred", b"inferred", "name", b"name", "public", b"public", "udp", b"udp"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__public: _TypeAlias = _typing.Literal["public"]  # noqa: Y015
     _WhichOneofArgType__public: _TypeAlias = _typing.Literal["_public", b"_public"]  # noqa: Y015

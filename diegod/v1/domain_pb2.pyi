@@ -172,7 +172,7 @@ class DomainAccessChange(_message.Message):
         DEFAULT: DomainAccessChange._Isolation.ValueType  # 3
 
     class Isolation(_Isolation, metaclass=_IsolationEnumTypeWrapper):
-        """DEFAULT: as `[network] isolate_domains` specifies."""
+        """DEFAULT: isolated as a new domain is, so that its shared networks stay open."""
 
     UNCHANGED: DomainAccessChange.Isolation.ValueType  # 0
     ON: DomainAccessChange.Isolation.ValueType  # 1
@@ -389,7 +389,7 @@ class DomainStatus(_message.Message):
     lrps: _builtins.int
     tasks: _builtins.int
     isolated: _builtins.bool
-    """It is isolated, by its own record or by `[network] isolate_domains`"""
+    """It is isolated: by an admin, or by default if every cell can enforce that"""
     @_builtins.property
     def domain(self) -> _record_pb2.Domain: ...
     @_builtins.property

@@ -2813,13 +2813,16 @@ class Domain(_message.Message):
     JOBS_FIELD_NUMBER: _builtins.int
     MAINTENANCE_FIELD_NUMBER: _builtins.int
     CONFINED_FIELD_NUMBER: _builtins.int
+    OPEN_SINCE_UPGRADE_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
     ttl_s: _builtins.int
     """0: always fresh"""
     isolated: _builtins.bool
-    """It is closed to the containers of other domains. Unset: as `[network] isolate_domains` specifies"""
+    """An admin has closed it to the containers of other domains, or opened it. Unset: it is isolated by default"""
     confined: _builtins.bool
     """For its containers, every other domain is isolated"""
+    open_since_upgrade: _builtins.bool
+    """It existed before cluster format 8, so it is not isolated by default. Any change of its isolation clears this"""
     @_builtins.property
     def fresh_until(self) -> _timestamp_pb2.Timestamp: ...
     @_builtins.property
@@ -2863,10 +2866,11 @@ class Domain(_message.Message):
         jobs: _abc.Iterable[Global___Job] | None = ...,
         maintenance: _abc.Iterable[Global___RouteMaintenance] | None = ...,
         confined: _builtins.bool = ...,
+        open_since_upgrade: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_isolated", b"_isolated", "fresh_until", b"fresh_until", "isolated", b"isolated", "provenance", b"provenance", "quota", b"quota"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_isolated", b"_isolated", "allow_rules", b"allow_rules", "confined", b"confined", "domain", b"domain", "egress_rules", b"egress_rules", "fresh_until", b"fresh_until", "hostnames", b"hostnames", "isolated", b"isolated", "jobs", b"jobs", "maintenance", b"maintenance", "provenance", b"provenance", "quota", b"quota", "ttl_s", b"ttl_s"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_isolated", b"_isolated", "allow_rules", b"allow_rules", "confined", b"confined", "domain", b"domain", "egress_rules", b"egress_rules", "fresh_until", b"fresh_until", "hostnames", b"hostnames", "isolated", b"isolated", "jobs", b"jobs", "maintenance", b"maintenance", "open_since_upgrade", b"open_since_upgrade", "provenance", b"provenance", "quota", b"quota", "ttl_s", b"ttl_s"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__isolated: _TypeAlias = _typing.Literal["isolated"]  # noqa: Y015
     _WhichOneofArgType__isolated: _TypeAlias = _typing.Literal["_isolated", b"_isolated"]  # noqa: Y015
@@ -3031,10 +3035,14 @@ class NetworkPolicy(_message.Message):
     CLOSED_HOST_PORTS_FIELD_NUMBER: _builtins.int
     CLOSED_PUBLISHED_PORTS_FIELD_NUMBER: _builtins.int
     PORTS_CLOSED_TO_CONFINED_FIELD_NUMBER: _builtins.int
+    ISOLATE_NEW_DOMAINS_FIELD_NUMBER: _builtins.int
     isolate_by_default: _builtins.bool
+    """`[network] isolate_domains` is set: `Domain.isolated` counts as true where it is unset"""
+    isolate_new_domains: _builtins.bool
+    """Other domains reach a domain without `isolated` or `open_since_upgrade` only through an allow rule or a shared network"""
     @_builtins.property
     def domains(self) -> _containers.RepeatedCompositeFieldContainer[Global___Domain]:
-        """Only `domain`, `isolated`, `confined` and `allow_rules` are set"""
+        """Only `domain`, `isolated`, `confined`, `open_since_upgrade` and `allow_rules` are set"""
 
     @_builtins.property
     def closed_host_ports(self) -> _containers.RepeatedCompositeFieldContainer[Global___CellPort]:
@@ -3056,10 +3064,11 @@ class NetworkPolicy(_message.Message):
         closed_host_ports: _abc.Iterable[Global___CellPort] | None = ...,
         closed_published_ports: _abc.Iterable[Global___CellPublishedPort] | None = ...,
         ports_closed_to_confined: _abc.Iterable[Global___CellPublishedPort] | None = ...,
+        isolate_new_domains: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["closed_host_ports", b"closed_host_ports", "closed_published_ports", b"closed_published_ports", "domains", b"domains", "isolate_by_default", b"isolate_by_default", "ports_closed_to_confined", b"ports_closed_to_confined"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["closed_host_ports", b"closed_host_ports", "closed_published_ports", b"closed_published_ports", "domains", b"domains", "isolate_by_default", b"isolate_by_default", "isolate_new_domains", b"isolate_new_domains", "ports_closed_to_confined", b"ports_closed_to_confined"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

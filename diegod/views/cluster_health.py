@@ -24,7 +24,8 @@ async def read_health(client: "Client", cells: Sequence[Cell] | None = None) -> 
         health.cells = cells or [each.cell for each in await client.cells.list()]
         try:
             network = health.network = await read_network(client)
-            health.findings = [*network_findings(network, health.cells), *isolation_advice(network)]
+            advice = isolation_advice(network, health.cells)
+            health.findings = [*network_findings(network, health.cells), *advice]
         except DomainError as error:
             health.read_errors.append(f"could not read the state of the network: {error.message}")
     if health.status.bbs.leader_id:

@@ -52,6 +52,7 @@ class Allow(NamedTuple):
 
 @dataclass
 class Policy:
+    opened: set[str] = field(default_factory=set)  # the others have the default isolation
     isolated: set[str] = field(default_factory=set)
     confined: set[str] = field(default_factory=set)
     allowed: set[Allow] = field(default_factory=set)
@@ -94,7 +95,12 @@ def _workloads(cells: Sequence[str]) -> list[Workload]:
 def _may_connect(row: Row, policy: Policy) -> bool:
     caller, callee = row.caller, row.callee
     is_declared = "ports" in callee.spec and (row.protocol, row.port) in _DECLARED
-    is_public = is_declared and callee.domain not in policy.isolated
+    is_public = is_declared and callee.domain in policy.opened
+    if row.by == HOST_PORT and callee.domain not in policy.isolated:  # as under Docker
+        is_public |= any(
+            each["container_port"] == row.port and "host_port" in each
+            for each in callee.spec["ports"]
+        )
     if row.by == HOST_PORT and not any(
         each["container_port"] == row.port and each.keys() & {"public", "host_port"}
         for each in callee.spec["ports"]
@@ -150,6 +156,7 @@ class ReachabilityTable:
     def isolate(self, domain: str, is_on: bool = True) -> None:
         self.site.run("domain", "isolate", domain, *(() if is_on else ("--off",)))
         (self.policy.isolated.add if is_on else self.policy.isolated.discard)(domain)
+        (self.policy.opened.discard if is_on else self.policy.opened.add)(domain)
 
     def confine(self, domain: str, is_on: bool = True) -> None:
         self.site.run(
@@ -353,6 +360,12 @@ def reachability_table(site: SiteOnMachines) -> Iterator[ReachabilityTable]:
 
 def check_policies(table: ReachabilityTable) -> None:
     """Check the table under each kind of rule. Afterwards, shop is isolated and has allow rules."""
+    by_default = Allow("blog", "shop", "web")
+    table.allow(by_default)
+    table.check_soon("the domains are new")
+    table.disallow(by_default)
+    for domain in ("shop", "blog", "news"):
+        table.isolate(domain, is_on=False)
     table.check_soon("no domain is isolated")
     table.check_unready_services()
     exception = Allow("news", "shop", "db", TCP_PORT)

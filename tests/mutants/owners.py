@@ -30,7 +30,7 @@ OWNERS: tuple[Mutant, ...] = (
         rule("desire_lrp", _without_owners),
         (
             f"{_NAMES}test_a_host_name_of_another_domain_is_rejected",
-            f"{_NAMES}test_names_that_collide_in_dns_or_in_variables_are_rejected",
+            f"{_NAMES}test_names_that_collide_in_variables_are_rejected",
         ),
         BBS,
         command="desire_lrp",

@@ -133,6 +133,7 @@ def cluster_settings(directory: Path, mirror: registry.Registry) -> dict[str, st
 
 def start_index(cluster: PushCluster) -> None:
     """Start the package index. Its token is encoded, because tests search the cells for it."""
+    cluster.run("domain", "isolate", "packages", "--off")  # it stands in for public servers
     cluster.run(
         *("lrp", "run", "index", "-d", "packages", "--image", "python:3.13", "-m", "512"),
         *("--port", "8080", "--check", "tcp:8080", "--min-healthy-ms", "200"),

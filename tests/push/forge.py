@@ -26,6 +26,7 @@ class Forge:
 
     def start(self, *flags):
         add_pypi(*requirements([]))
+        self._run("domain", "isolate", "forge", "--off")  # it stands in for a public server
         self._run(
             *("lrp", "run", "gitea", "-d", "forge", "--image", IMAGE, "-m", "1g", *flags),
             *("--port", "3000", "--port", "2222", "--check", "tcp:3000", "--min-healthy-ms", "200"),

@@ -28,6 +28,7 @@ from diegod.models.network.reachability import (
     NetworkPort,
     Scope,
     changed_domains,
+    has_same_defaults,
 )
 from diegod.models.network.service_directory import ChangeReader, ServiceDirectory
 from diegod.models.network.services import NETWORK as SERVICE_RANGE
@@ -243,7 +244,7 @@ class ForwardingPlan:
         paths = self._topology.paths.values()
         subnets = [subnet for path in paths for subnet in path.networks]
         self._subnets = list(collapse_addresses(subnets))
-        self._guarded = host_port_ranges(paths) if self._policy.isolates_any else []
+        self._guarded = host_port_ranges(paths) if self._policy.closes_any else []
         self.elements.replace("cluster", self._of_cluster())
 
     def _update_policy(self, directory: ServiceDirectory, outdated: _Outdated) -> bool:
@@ -255,9 +256,9 @@ class ForwardingPlan:
         policy = AccessPolicy(after)
         outdated.domains |= changed_domains(before, after)
         if (
-            policy.isolates_any != self._policy.isolates_any
+            policy.closes_any != self._policy.closes_any
             or policy.confined != self._policy.confined
-            or before.isolate_by_default != after.isolate_by_default
+            or not has_same_defaults(before, after)
         ):
             outdated.domains.update(each.domain for each in directory.services.values())
             outdated.domains.update(each.domain for each in directory.tasks.values())

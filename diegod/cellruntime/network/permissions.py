@@ -36,7 +36,7 @@ def of_service(
     addresses.update(instance_address(vip, each.instance.index) for each in placed)
     yield from of_addresses(policy, scopes, callee, addresses - {""})
     yield from _of_exposure(service, placed)
-    if policy.isolates_any:
+    if policy.closes_any:
         yield from _of_host_ports(policy, scopes, callee, placed)
 
 

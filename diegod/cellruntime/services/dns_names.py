@@ -24,6 +24,7 @@ from diegod.models.network.reachability import (
     Callee,
     Scope,
     changed_domains,
+    has_same_defaults,
     share_network,
 )
 from diegod.models.network.service_directory import ChangeReader, ServiceDirectory
@@ -159,7 +160,7 @@ class ClusterNames:
             names.setdefault(name, addresses)
         claimed = frozenset((*own, *(name for name, _ in further)))
         self._sources[scope] = _Sources(self._domains_of(scope), claimed)
-        # `2.db.internal` must not resolve to another domain's `db` that has more instances.
+        # The instances of a public service must not show through a name that this scope claims.
         for name in sorted(claimed):
             for other in filter(None, (self._public.get(name), allowed.get(name))):
                 for instance_name, _ in _instance_names(name, other):
@@ -190,10 +191,7 @@ class ClusterNames:
             return set()
         confined = self._policy.confined
         self._policy_message, self._policy = after, AccessPolicy(after)
-        if (
-            before.isolate_by_default != after.isolate_by_default
-            or confined != self._policy.confined
-        ):
+        if not has_same_defaults(before, after) or confined != self._policy.confined:
             return set(directory.services)
         return {
             g for domain in changed_domains(before, after) for g in directory.services_in(domain)
@@ -277,27 +275,29 @@ def _public_names(entry: _Entry, policy: AccessPolicy) -> Iterable[str]:
 
 
 def _own(entries: list[_Entry]) -> dict[str, _Entry]:
-    """Return the names of these services inside their domain. A name wins over a guid."""
-    labels = [
-        *((entry.callee.name, entry) for entry in entries),
-        *((entry.service.process_guid, entry) for entry in entries),
-    ]
+    """Return the names of these services inside their domain."""
     return _first_of_each(
         (name, entry)
-        for label, entry in labels
+        for label, entry in _labels(entries)
         for name in (f"{label}.{ZONE}", f"{label}.{entry.service.domain}.{ZONE}", label)
     )
 
 
-def _foreign(entries: Iterable[_Entry]) -> dict[str, _Entry]:
-    """Return the names of these services in other domains. None of them is a single label."""
-    names: list[tuple[str, _Entry]] = []
-    guids: list[tuple[str, _Entry]] = []
-    for entry in entries:
-        guid, domain = entry.service.process_guid, entry.service.domain
-        names.append((f"{entry.callee.name}.{domain}.{ZONE}", entry))
-        guids += [(f"{guid}.{ZONE}", entry), (f"{guid}.{domain}.{ZONE}", entry)]
-    return _first_of_each([*names, *guids])
+def _foreign(entries: list[_Entry]) -> dict[str, _Entry]:
+    """Return the names of these services in other domains.
+
+    Each contains the domain. Resolvers complete `db` to `db.internal`, so that name would send the
+    clients of a stopped service to another domain's.
+    """
+    return _first_of_each(
+        (f"{label}.{entry.service.domain}.{ZONE}", entry) for label, entry in _labels(entries)
+    )
+
+
+def _labels(entries: list[_Entry]) -> Iterator[tuple[str, _Entry]]:
+    """A name wins over a guid."""
+    yield from ((entry.callee.name, entry) for entry in entries)
+    yield from ((entry.service.process_guid, entry) for entry in entries)
 
 
 def _aliases(entries: list[_Entry], with_dots: bool = True) -> dict[str, tuple[str, ...]]:

@@ -39,7 +39,7 @@ async def compose(
         isolated = {
             each.domain.domain
             for each in await client.domains.list()
-            if each.isolated or each.domain.confined
+            if each.domain.isolated or each.domain.confined or each.domain.allow_rules
         }
         has_volumes = any(reply.desired_lrp.needs.volumes for reply in replies)
         volumes = await stored_volumes(client) if has_volumes else {}

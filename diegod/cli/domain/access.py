@@ -8,6 +8,7 @@ import typer
 from diegod.cli.domain.group import NameArgument, app, find
 from diegod.cli.domain.views import (
     domain_view,
+    isolation_text,
     row_view,
     rule_view,
 )
@@ -30,9 +31,12 @@ _DESTINATION = re.compile(r"(?P<domain>[^/:]+)(?:/(?P<service>[^/:]+))?(?::(?P<p
 async def isolate(
     session: Session,
     name: NameArgument,
-    off: Annotated[bool, typer.Option("--off", help="Open the domain again.")] = False,
+    off: Annotated[
+        bool, typer.Option("--off", help="Open its declared ports to all domains.")
+    ] = False,
     default: Annotated[
-        bool, typer.Option("--default", help="Follow the setting `isolate_domains` of the BBS.")
+        bool,
+        typer.Option("--default", help="Isolate it as a new domain: shared networks stay open."),
     ] = False,
     confine: Annotated[
         bool | None,
@@ -44,13 +48,15 @@ async def isolate(
 ) -> None:
     """Close a domain to the containers of other domains.
 
-    They can no longer reach it by name, virtual IP, container address or host port, and their open
-    connections are cut. `diegod domain allow` adds exceptions. Routes through a router stay public.
+    A new domain is already isolated, except for its shared networks and published ports. Without a
+    flag, this command closes those too, and is rejected while any cell cannot enforce isolation.
 
-    Requires the admin role. The command is rejected while any cell cannot enforce isolation.
+    Open connections are cut. `diegod domain allow` adds exceptions. Routes through a router stay
+    public. Requires the admin role.
 
     Examples:
         diegod domain isolate shop
+        diegod domain isolate shop --default
         diegod domain isolate previews --confine
     """
     if off and default:
@@ -62,11 +68,12 @@ async def isolate(
         )
         listed = {status.domain.domain: status for status in await client.domains.list()}
     status = listed.get(name) or DomainStatus(domain=Domain(domain=name))
-    source = ", as [network] isolate_domains specifies" if default else ""
-    if name in listed:
-        session.say(f"domain {name} is {'isolated' if status.isolated else 'open'}{source}")
+    if not default:
+        session.say(f"domain {name} is {'open' if off else 'isolated'}")
+    elif name in listed:
+        session.say(f"domain {name} follows the default. Isolated: {isolation_text(status)}")
     else:
-        session.say(f"domain {name} follows [network] isolate_domains")
+        session.say(f"domain {name} follows the default")
     if status.domain.confined:
         session.say(f"domain {name} is confined: it needs an allow rule to reach another domain")
     elif confine is not None:

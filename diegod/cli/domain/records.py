@@ -227,14 +227,15 @@ async def rm(
 ) -> int:
     """Delete a domain's record, including its quota.
 
-    Its tasks and LRPs are not removed. An isolated or confined domain must be opened first. On a
-    terminal, the command asks for confirmation.
+    Its tasks and LRPs are not removed. The domain is then isolated by default, without allow rules.
+    An admin's isolation or confinement must be removed first. On a terminal, the command asks for
+    confirmation.
     """
     async with session.client() as client:
         status = await find(client, name, "diegod domain rm")
         what = (
-            f"domain {name} (it becomes stale; its {status.lrps} LRPs and {status.tasks} tasks "
-            "are not removed)"
+            f"domain {name} (it becomes stale and isolated; its {status.lrps} LRPs and "
+            f"{status.tasks} tasks are not removed)"
         )
         if not is_agreed(f"Remove {what}?", yes=yes):
             session.say("nothing was removed")

@@ -68,7 +68,11 @@ def _isolation_column(status: DomainStatus) -> str:
 def isolation_text(status: DomainStatus) -> str:
     if status.domain.HasField("isolated"):
         return "yes" if status.isolated else "no"
-    return "yes, by [network] isolate_domains" if status.isolated else "no"
+    if status.isolated:
+        return "yes, by default"
+    if status.domain.open_since_upgrade:
+        return "no, as before the upgrade"
+    return "no, because not every node can enforce it"
 
 
 def rule_view() -> RecordView[tuple[str, AllowRule]]:

@@ -30,7 +30,6 @@ from diegod.models.network.reachability import (
     Callee,
     NetworkPort,
     Scope,
-    declared_ports,
     share_network,
 )
 from diegod.models.network.services import ZONE, instance_address
@@ -207,7 +206,7 @@ def _resolve(ref: str, scope: Scope, rows: Sequence[W]) -> W | None:
 
 def _of_lrp(lrp: DesiredLrp, index: int | None, instances: Sequence[ActualLrp]) -> ReachTarget:
     name, guid, address = name_of(lrp), lrp.process_guid, lrp.virtual_address
-    callee = Callee(Scope.of(lrp.domain, lrp.networks), name, declared_ports(lrp.ports))
+    callee = Callee.of_lrp(Scope.of(lrp.domain, lrp.networks), name, lrp.ports)
     if index is None:
         ready = [row for row in instances if row.state == ActualLrp.RUNNING and row.routable]
         return ReachTarget(name, guid, callee, address, [row.cell_id for row in ready])

@@ -143,12 +143,16 @@ def _access(connection: ReachQuestion, access: NetworkAccess, policy: AccessPoli
             f"{what} of {to.callee.name} to it{others}"
         )
         return ReachCheck("access", ReachResult.BLOCKED, AccessRule.CONFINED.value, text, fix)
-    if policy.is_isolated(theirs.domain):
+    if policy.is_closed(theirs.domain):
         text = (
             f"domain {theirs.domain} is isolated, and no allow rule opens {what} of "
             f"{to.callee.name} to domain {own.domain}{others}"
         )
         return ReachCheck("access", ReachResult.BLOCKED, AccessRule.ISOLATED.value, text, fix)
+    if to.callee.inferred if port is None else port in to.callee.inferred:
+        text = f"{to.callee.name} has its ports from its image, so they are closed to other domains"
+        fix = f"list the port under `expose` in its Compose file, or run: {fix}"
+        return ReachCheck("access", ReachResult.BLOCKED, "inferred_port", text, fix)
     text = (
         f"other domains can reach only declared ports, and {to.callee.name} does not declare "
         f"{what}{others}"

@@ -86,6 +86,8 @@ SHARED_NETWORKS = "shared-networks"
 NESTED_IMAGE_VOLUMES = "nested-image-volumes"
 #: The cell applies `Domain.confined`.
 CONFINED_DOMAINS = "confined-domains"
+#: The cell applies `NetworkPolicy.isolate_new_domains` and `PortMapping.inferred`.
+DEFAULT_ISOLATION = "default-isolation"
 #: The cell gives a task a credential, and a socket to the BBS. Only the BBS can request this.
 API_SOCKET = "api-socket"
 API_SOCKET_PATH = "/diegod/api/bbs.sock"
@@ -235,7 +237,7 @@ CELL_FEATURES = frozenset(
         *_PREDICATE_BY_FEATURE,
         *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS, PORT_FILTER),
         *(DETACHED_EXEC, FILE_CONTENT, NESTED_IMAGE_VOLUMES, CONFINED_DOMAINS, API_SOCKET),
-        *(FILE_EDITS, BACKGROUND_PROCESSES),
+        *(FILE_EDITS, BACKGROUND_PROCESSES, DEFAULT_ISOLATION),
     }
 )
 ROUTER_FEATURES = frozenset({*_FEATURE_BY_ROUTE_FIELD.values(), CANARY_SHARE})

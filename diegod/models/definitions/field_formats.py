@@ -59,6 +59,7 @@ CERTIFIED_REDIRECTS = NewerFields(7, "values for https_redirect_when_certified")
 BACKENDS = NewerFields(7, "values for backend")
 SCHEDULE_TIMEOUTS = NewerFields(7, "time limits of an app's schedules")
 COMMIT_STATUSES = NewerFields(7, "commit statuses")
+INFERRED_PORTS = NewerFields(8, "inferred ports")
 
 
 def _lrp_only(is_used: Callable[[LrpDefinition], object]) -> Callable[[Definition], object]:
@@ -87,6 +88,7 @@ _OTHERS: Sequence[tuple[int, str, Callable[[Definition], object]]] = (
     (SHARED_NETWORKS_FORMAT, "values for dns_mode", _lrp_only(lambda each: each.dns_mode)),
     (*BACKENDS, lambda each: each.container.backend),
     (8, "values for no_locks", lambda each: any(x.no_locks for x in each.volume_mounts)),
+    (*INFERRED_PORTS, _lrp_only(lambda each: any(x.inferred for x in each.ports))),
     (7, "placement parameters and number()", lambda each: needs_format_7(each.placement)),
     (
         *CERTIFIED_REDIRECTS,

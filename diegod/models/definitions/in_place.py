@@ -36,7 +36,8 @@ def _in_place_fields(definition: LrpDefinition) -> tuple[str, ...]:
 def is_in_place(definition: LrpDefinition, path: str) -> bool:
     """Whether a field, such as `routes.http[0].port`, changes without replacing instances."""
     field = re.split(r"[.\[]", path)[0]
-    return field in _in_place_fields(definition) or (field == "ports" and path.endswith(".public"))
+    is_port_access = field == "ports" and path.endswith((".public", ".inferred"))
+    return field in _in_place_fields(definition) or is_port_access
 
 
 def changed_in_place(stored: LrpDefinition, requested: LrpDefinition) -> LrpDefinition | None:
@@ -50,6 +51,7 @@ def changed_in_place(stored: LrpDefinition, requested: LrpDefinition) -> LrpDefi
         return None
     result.MergeFrom(_select_fields(requested, container_fields=False))
     for port, given in zip(result.ports, requested.ports, strict=True):
+        port.inferred = given.inferred
         if given.HasField("public"):
             port.public = given.public
     fill_defaults(result)
@@ -68,4 +70,5 @@ def _select_fields(definition: LrpDefinition, *, container_fields: bool) -> LrpD
             result.ClearField(name)  # type: ignore[arg-type]
     for port in result.ports:
         port.ClearField("public")
+        port.ClearField("inferred")
     return result

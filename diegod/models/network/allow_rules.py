@@ -8,10 +8,18 @@ from diegod.v1.domain_pb2 import DomainAccessChange
 from diegod.v1.record_pb2 import AllowRule, Domain
 
 
+def has_access_settings(domain: Domain) -> bool:
+    """Whether the domain's access differs from that of a domain without a record."""
+    is_listed = domain.allow_rules or domain.confined or domain.open_since_upgrade
+    return bool(is_listed) or domain.HasField("isolated")
+
+
 def changed_access(domain: Domain, change: DomainAccessChange) -> Domain:
     """Return a copy of the domain with the change applied. Its rules are sorted and unique."""
     result = Domain()
     result.CopyFrom(domain)
+    if change.isolation != DomainAccessChange.UNCHANGED:
+        result.open_since_upgrade = False
     if change.isolation == DomainAccessChange.DEFAULT:
         result.ClearField("isolated")
     elif change.isolation in (DomainAccessChange.ON, DomainAccessChange.OFF):

@@ -30,7 +30,7 @@ class Collisions:
             return
         guid = row.process_guid
         for name in names(guid, row.domain)[:1]:
-            self._lrps[NameCollision.DNS_NAME, f"{name}.{ZONE}", ""].append(guid)
+            self._lrps[NameCollision.DNS_NAME, f"{name}.{ZONE}", row.domain.lower()].append(guid)
         for name in dict.fromkeys(claims.variables_of(row)):
             self._lrps[NameCollision.VARIABLE, name, row.domain].append(guid)
         for route in row.routes.http:

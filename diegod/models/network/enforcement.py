@@ -4,7 +4,7 @@ Isolation is enforced on the cell of the container that opens a connection. So i
 enforce isolation, the containers on that cell can reach every domain.
 """
 
-from diegod.models.definitions.features import CONFINED_DOMAINS
+from diegod.models.definitions.features import CONFINED_DOMAINS, DEFAULT_ISOLATION
 from diegod.v1.record_pb2 import Cell, NetworkNode
 
 
@@ -21,6 +21,11 @@ def can_isolate(cell: Cell, node: NetworkNode | None) -> bool:
     return node is not None and has_joined(cell, node) and not node.cannot_isolate
 
 
+def can_isolate_by_default(cell: Cell, node: NetworkNode | None) -> bool:
+    """Whether the cell enforces the isolation of new domains. Other cells still get workloads."""
+    return can_isolate(cell, node) and DEFAULT_ISOLATION in cell.features
+
+
 def can_confine(cell: Cell, node: NetworkNode | None) -> bool:
     return can_isolate(cell, node) and CONFINED_DOMAINS in cell.features
 
@@ -29,7 +34,7 @@ def isolation_obstacle(cell: Cell, node: NetworkNode | None) -> tuple[str, str]:
     """Return the reason and the fix for a cell that cannot enforce isolation or confinement."""
     remove = f"remove it: diegod cell drain {cell.cell_id}, then diegod cell rm {cell.cell_id}"
     if can_isolate(cell, node):
-        return "its version of diegod has no confined domains", f"upgrade it, or {remove}"
+        return "its version of diegod is too old", f"upgrade it, or {remove}"
     if node is not None and has_joined(cell, node):
         fix = "use only the runc or docker backend on it and fix what diegod doctor reports there"
         return node.cannot_isolate, f"{fix}, or {remove}"

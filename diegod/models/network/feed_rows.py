@@ -5,7 +5,7 @@ routers.
 """
 
 from diegod.internal.v1.ring_pb2 import Service, TaskAddress
-from diegod.models.network.reachability import Callee, Scope, declared_ports
+from diegod.models.network.reachability import Callee, Scope
 from diegod.v1.record_pb2 import NetworkNode
 
 
@@ -16,7 +16,7 @@ def service_name(service: Service) -> str:
 
 def service_callee(service: Service) -> Callee:
     scope = Scope.of(service.domain, service.networks)
-    return Callee(scope, service_name(service), declared_ports(service.ports))
+    return Callee.of_lrp(scope, service_name(service), service.ports)
 
 
 def task_callee(task: TaskAddress) -> Callee:

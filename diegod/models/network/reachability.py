@@ -73,6 +73,12 @@ class Callee:
     scope: Scope
     name: str = ""  # an LRP's name in its domain; "" for a task
     declared: frozenset[NetworkPort] = frozenset()
+    inferred: frozenset[NetworkPort] = frozenset()  # the declared ones that came from its image
+
+    @classmethod
+    def of_lrp(cls, scope: Scope, name: str, ports: Sequence[PortMapping]) -> "Callee":
+        inferred = declared_ports(each for each in ports if each.inferred)
+        return cls(scope, name, declared_ports(ports), inferred)
 
 
 class AccessRule(Enum):
@@ -80,7 +86,7 @@ class AccessRule(Enum):
 
     SHARED_NETWORK = "shared_network"  # every port and protocol
     NO_SHARED_NETWORK = "no_shared_network"  # same domain: nothing
-    OPEN_DOMAIN = "open_domain"  # another domain that is not isolated: its declared ports
+    OPEN_DOMAIN = "open_domain"  # another domain that is open: the declared ports, unless inferred
     ALLOW_RULE = "allow_rule"  # another domain: what its allow rules add
     ISOLATED = "isolated"  # another domain: nothing
     CONFINED = "confined"  # another domain, because the caller's is confined: nothing
@@ -117,17 +123,27 @@ def declared_ports(ports: Iterable[PortMapping]) -> frozenset[NetworkPort]:
 
 
 class AccessPolicy:
-    """A `NetworkPolicy`, indexed for lookups."""
+    """A `NetworkPolicy`, indexed for lookups.
+
+    A closed domain accepts other domains only through allow rules and shared networks. Domains are
+    closed by default. If an admin has isolated one, its shared networks and its fixed and published
+    host ports are closed too, and every cell must enforce that.
+    """
 
     def __init__(self, policy: NetworkPolicy) -> None:
         self._default = policy.isolate_by_default
         self._isolated = {d.domain: d.isolated for d in policy.domains if d.HasField("isolated")}
+        self._closes_new = policy.isolate_new_domains
+        self.open_since_upgrade = frozenset(
+            d.domain for d in policy.domains if d.open_since_upgrade and not self._default
+        )
         self._rules: dict[tuple[str, str], list[AllowRule]] = {}  # by (from, to)
         for domain in policy.domains:
             for rule in domain.allow_rules:
                 self._rules.setdefault((rule.from_domain, domain.domain), []).append(rule)
         self.confined = frozenset(d.domain for d in policy.domains if d.confined)
         self.isolates_any = self._default or any(self._isolated.values()) or bool(self.confined)
+        self.closes_any = self.isolates_any or self._closes_new
         self._allowing: dict[str, list[str]] = {}
         for from_domain, to_domain in self._rules:
             self._allowing.setdefault(from_domain, []).append(to_domain)
@@ -137,38 +153,54 @@ class AccessPolicy:
         return self._allowing.get(from_domain, ())
 
     def is_isolated(self, domain: str) -> bool:
+        """Whether an admin has isolated the domain."""
         return self._isolated.get(domain, self._default)
+
+    def is_closed(self, domain: str) -> bool:
+        """Whether the domain is isolated, by an admin or by default."""
+        by_default = self._closes_new and domain not in self.open_since_upgrade
+        return self._isolated.get(domain, self._default or by_default)
 
     def has_allow_rules(self, from_domain: str, to_domain: str) -> bool:
         return (from_domain, to_domain) in self._rules
 
     def public_ports(self, callee: Callee) -> frozenset[NetworkPort]:
         """Return the ports that the containers of other domains may connect to, unless confined."""
-        return frozenset() if self.is_isolated(callee.scope.domain) else callee.declared
+        if self.is_closed(callee.scope.domain):
+            return frozenset()
+        return callee.declared - callee.inferred
 
     def access(self, caller: Scope, callee: Callee) -> NetworkAccess:
         domain = callee.scope.domain
         is_own = caller.domain == domain
         is_confined = caller.domain in self.confined
-        is_closed = is_confined or self.is_isolated(domain)
-        if share_network(caller, callee.scope) and (is_own or not is_closed):
+        needs_rule = is_confined or self.is_isolated(domain)
+        if share_network(caller, callee.scope) and (is_own or not needs_rule):
             return NetworkAccess(AccessRule.SHARED_NETWORK)
         if is_own:
             return NetworkAccess(AccessRule.NO_SHARED_NETWORK)
-        public = frozenset() if is_closed else callee.declared
+        public = frozenset() if is_confined else self.public_ports(callee)
         rules = self._rules.get((caller.domain, domain), ())
         allowed = public.union(*(_allowed_by(rule, callee) for rule in rules))
         if allowed != public:
             return NetworkAccess(AccessRule.ALLOW_RULE, allowed)
-        if is_closed:
+        if is_confined or self.is_closed(domain):
             return NetworkAccess(AccessRule.CONFINED if is_confined else AccessRule.ISOLATED)
         return NetworkAccess(AccessRule.OPEN_DOMAIN, public)
+
+
+def has_same_defaults(before: NetworkPolicy, after: NetworkPolicy) -> bool:
+    """Whether two policies agree about the domains that they do not list."""
+    return (
+        before.isolate_by_default == after.isolate_by_default
+        and before.isolate_new_domains == after.isolate_new_domains
+    )
 
 
 def changed_domains(before: NetworkPolicy, after: NetworkPolicy) -> set[str]:
     """Return the domains whose isolation or allow rules differ between the two policies.
 
-    A change of `isolate_by_default` is ignored.
+    A change of the defaults is ignored.
     """
     old, new = ({each.domain: each for each in policy.domains} for policy in (before, after))
     return {name for name in old | new if old.get(name) != new.get(name)}

@@ -32,8 +32,8 @@ from diegod.raftbbs.api.workloads.lock_admission import LockAdmission
 from diegod.raftbbs.api.workloads.quota_admission import QuotaAdmission
 from diegod.raftbbs.core import FROM_FORMAT, RULES
 from diegod.raftbbs.core.cluster.load_limits import NEW_WORK, QUEUE_DELAY_S_MAX, RETRY_AFTER_S
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_5
-from diegod.raftbbs.core.record_kind import KEY_BYTES_MAX
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_5, FORMAT_8
+from diegod.raftbbs.core.record_kind import KEY_BYTES_MAX, USER
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.envelope import EnvelopeError
@@ -103,7 +103,8 @@ class MemberHandle:
         self._defer_new_work(command)
         async with self._file_locks.admitted(self, command):
             await self.quotas.admit(self, command)
-            self.defer_until_format(FROM_FORMAT.get(kind, 0))
+            # A workload that precedes format 8 would leave its domain open, also in a new cluster.
+            self.defer_until_format(FORMAT_8 if caller.role == USER else FROM_FORMAT.get(kind, 0))
             outcome = (await self.member.submit([command]))[0]
         raise_if_rejected(outcome)
         return outcome

@@ -46,21 +46,21 @@ differ and one of them is quarantined. So each change to a rule applies only fro
         the primary and the failovers, and a member's row the revision at which it became ready.
     8   An app's LRP that got a release while it was stopped is not rolled back on its own.
         A mount can state that its volume needs no file locks.
+        Domains are isolated by default, except those that exist when the format is raised. A port
+        can be marked as inferred from its image.
 
 A rule checks `view.cluster_format() >= FORMAT_3`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster
 has format 1, which its first leader raises before anything else, since every release supports 2.
 
-Does not belong here: when a leader proposes the change (`raftbbs.tick`), which releases can talk to
-each other (`raftbbs.raft.formats`), and the format of the store's file (`store.envelope`).
+Does not belong here: the change itself (`cluster.format_steps`), when a leader proposes it
+(`raftbbs.tick`), which releases can talk to each other (`raftbbs.raft.formats`), and the format of
+the store's file (`store.envelope`).
 """
 
-from diegod.internal.v1 import command_pb2 as c
-from diegod.models.errors import Reason
 from diegod.models.settings.keys import PUBLISH_ALL
 from diegod.models.settings.table import setting_key
-from diegod.raftbbs.core.decision import Decision, FormatRaised, Refused, created
-from diegod.raftbbs.core.view import CommandContext, View
+from diegod.raftbbs.core.view import View
 from diegod.v1.record_pb2 import Setting
 
 FIRST_RELEASE = 2
@@ -81,19 +81,3 @@ def is_private_by_default(view: View) -> bool:
     """Whether ports and host names are private by default (`models.network.exposure`)."""
     setting = view.get(Setting, setting_key(PUBLISH_ALL))
     return view.cluster_format() >= FORMAT_5 and (setting is None or "true" not in setting.values)
-
-
-def raise_format(view: View, command: c.RaiseFormat, context: CommandContext) -> Decision:
-    """Raise the format by one step, so that no step's migration is skipped."""
-    now = view.cluster_format()
-    if command.cluster_format != now + 1:
-        return Refused(
-            Reason.INVALID_REQUEST,
-            f"the cluster has format {now}, so it can only be raised to {now + 1}, not to "
-            f"{command.cluster_format}",
-        )
-    is_decided = view.get(Setting, setting_key(PUBLISH_ALL)) is not None
-    if command.cluster_format == FORMAT_5 and not is_decided and view.has_lrps():
-        stays_open = created(Setting(key=PUBLISH_ALL, values=["true"]))
-        return FormatRaised(FORMAT_5, stays_open.changes)
-    return FormatRaised(command.cluster_format)

@@ -3,13 +3,13 @@
 from collections.abc import Mapping
 from typing import Any
 
-from diegod.raftbbs.core import formats
 from diegod.raftbbs.core.apps import git
 from diegod.raftbbs.core.apps import kinds as apps
 from diegod.raftbbs.core.cells import kind as cells
 from diegod.raftbbs.core.cells import network_nodes
 from diegod.raftbbs.core.cluster import (
     backups,
+    format_steps,
     isolation_default,
     locks,
     machines,
@@ -75,7 +75,7 @@ KIND_OF_COMMAND: Mapping[str, RecordKind[Any]] = {
 RULES: dict[str, CommandRule] = {
     **{command: rule for kind in KINDS for command, rule in kind.commands.items()},
     "change_members": CommandRule(BBS, membership.change_members),
-    "raise_format": CommandRule(BBS, formats.raise_format),
+    "raise_format": CommandRule(BBS, format_steps.raise_format),
 }
 
 #: Command -> the cluster format that added it, for commands that the first release does not know.

@@ -77,6 +77,9 @@ class View(Protocol):
 
     def has_lrps(self) -> bool: ...
 
+    def workload_domains(self) -> set[str]:
+        """Return the domains that have an LRP, a task or a schedule. This reads all of those."""
+
     def lrp_definition(self, process_guid: str, definition_revision: int) -> bytes | None: ...
 
     def is_address_taken(self, virtual_address: str) -> bool:

@@ -152,6 +152,13 @@ class StateView:
     def has_lrps(self) -> bool:
         return next(self.desired_lrps(), None) is not None
 
+    def workload_domains(self) -> set[str]:
+        return {
+            *(row.domain for row in self.desired_lrps()),
+            *(row.domain for _, row in self.tables.tasks.scan(self.transaction)),
+            *(row.domain for row in self.task_schedules("")),
+        }
+
     def desired_lrps(self) -> Iterator[DesiredLrp]:
         return (row for _, row in self.tables.desired_lrps.scan(self.transaction))
 

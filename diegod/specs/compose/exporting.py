@@ -247,7 +247,8 @@ class _Exported:
     def expose(self) -> list[str]:
         is_on_host = self._given.container.network_mode == ContainerOptions.HOST
         ports = (e for e in self._given.ports if is_on_host or not is_published(self._given, e))
-        return [f"{each.container_port}{'/udp' if each.udp else ''}" for each in ports]
+        listed = (each for each in ports if not each.inferred)  # `expose` would open those
+        return [f"{each.container_port}{'/udp' if each.udp else ''}" for each in listed]
 
     def network_mode(self) -> str:
         options = self._given.container

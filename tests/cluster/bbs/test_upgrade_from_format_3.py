@@ -321,7 +321,7 @@ async def test_an_upgrade_from_format_3_quarantines_no_member(mixed):
             await asyncio.sleep(0.1)
     async with mixed.site.client(timeout_s=30.0) as admin, _as(mixed, "blog") as blog:
         reported = {each.name for each in (await admin.status()).collisions}
-        assert reported == {"first.internal", "first.test", "second.internal", "second.test"}
+        assert reported == {"first.test", "second.test"}
         with pytest.raises(DomainError) as on_host:  # neither cell names blog in exec_domains
             await blog.tasks.desire(
                 task_definition("late", rootfs=BUSYBOX, argv=["true"], domain="blog")

@@ -131,9 +131,11 @@ def test_bare_names_resolve_at_any_resolver_and_hide_no_upstream_name(
     forwarded = {name for name in upstream.names[:] if name.endswith("silent.test")}
     assert 0 < len(forwarded) <= DNS_QUERIES_PER_S_MAX * (1 + seconds)
 
+    cluster.run("domain", "isolate", "blog", "--off").succeeded()
+    full = "corp.blog.internal"
+    until("blog is open", lambda: lookup(cluster, "shop", full)[full].startswith("24"))
     other = lookup(cluster, "shop", *UPSTREAM, "corp.internal", "corp")
-    assert other.pop("corp.internal").startswith("24")
-    assert other == {**UPSTREAM, "corp": ""}
+    assert other == {**UPSTREAM, "corp.internal": "", "corp": ""}
     own = lookup(cluster, "blog", *UPSTREAM, "com")
     assert [own.pop(name)[:2] for name in ("com", "wiki")] == ["24", "24"]
     assert own.items() < UPSTREAM.items()

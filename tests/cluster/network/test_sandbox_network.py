@@ -51,6 +51,7 @@ with diegod.sdk.connect() as cluster, cluster.sandbox("preloaded:busybox", **{op
 
 
 def test_a_sandbox_gets_only_the_requested_network_access(dev):
+    dev.run("domain", "allow", "default", "other").succeeded()
     for domain in ("default", "other"):
         web = ("--port", str(PORT), "--check", f"tcp:{PORT}", "--", *dev.host.web)
         dev.run("lrp", "run", "peer", "-d", domain, *web).succeeded()

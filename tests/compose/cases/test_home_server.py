@@ -23,6 +23,10 @@ def beside(project: Project, suffix: str) -> Project:
     return replace(project, directory=project.directory.with_name(project.directory.name + suffix))
 
 
+def address_of(project: Project, service: str) -> str:
+    return project.await_output(service, "hostname -i").split()[0]
+
+
 @pytest.mark.ci
 def test_nginx_serves_the_apps_of_two_other_projects(compare: Comparison, tmp_path: Path) -> None:
     nginx.make(tmp_path / "layout", "1", _PACKAGES, tmp_path)
@@ -61,6 +65,7 @@ def test_nginx_serves_the_apps_of_two_other_projects(compare: Comparison, tmp_pa
           db:
             image: shell:1
             command: ["echo data of NAME > /www/index.html; httpd -f -p 8000 -h /www"]
+            expose: [8000]
         networks: {edge: {external: true, name: NETWORK}}
     """
 
@@ -73,22 +78,58 @@ def test_nginx_serves_the_apps_of_two_other_projects(compare: Comparison, tmp_pa
             text = app.replace("NETWORK", network).replace("NAME", name).replace("CELL", cell)
             beside(project, name).write("compose.yaml", text)
             beside(project, name).up()
-        blog = beside(project, "blog")
+        blog, wiki_db = beside(project, "blog"), address_of(beside(project, "wiki"), "db")
         return {
             "blog": project.await_page(18070, "/blog"),
             "wiki": project.await_page(18070, "/wiki"),
             "by its container": project.await_page(18070, f"/{blog.directory.name}-blog-1"),
             "between the apps": blog.await_output("blog", "wget -qO- wiki:8000"),
             "a service outside the network": project.get(18070, "/db"),
+            "its address": blog.shell("blog", f"wget -T 5 -qO- {wiki_db}:8000 || echo failed"),
             "from such a service": blog.shell("db", "wget -T 5 -qO- wiki:8000 || echo failed"),
         }
 
     blog, wiki = "data of blog", "data of wiki"
     expected = {"blog": blog, "wiki": wiki, "by its container": blog, "between the apps": wiki}
-    compare(
-        scenario,
-        expected | {"a service outside the network": None, "from such a service": "failed"},
-    )
+    closed = dict.fromkeys(("its address", "from such a service"), "failed")
+    compare(scenario, expected | closed | {"a service outside the network": None})
+
+
+def test_projects_reach_neither_the_short_names_nor_the_image_ports_of_others(
+    compare: Comparison,
+) -> None:
+    """Production is open, as after an upgrade. Staging has the same file, but no `store` runs."""
+    file = """
+        services:
+          worker: {image: "shell:1"}
+          store: {image: "web:1", expose: [80]}
+          cache: {image: "web:1", networks: [back]}
+        networks: {back: {internal: true}}
+    """
+
+    def scenario(production: Project) -> Observations:
+        staging, domain = beside(production, "staging"), production.directory.name
+        for each in (production, staging):
+            each.write("compose.yaml", file)
+        production.up()
+        staging.run("up", "-d", "worker")
+
+        def fetch(host: str) -> str:
+            return staging.shell("worker", f"wget -T 5 -qO- {host} || echo failed")
+
+        found = {"a new project": fetch(address_of(production, "store"))}
+        if production.engine is compare.diegod:
+            compare.diegod.site.run("domain", "isolate", domain, "--off")
+            staging.await_output("worker", f"wget -qO- store.{domain}.internal")
+        found |= {host: fetch(host) for host in ("store", "store.internal", "cache")}
+        found["an image's port"] = fetch(address_of(production, "cache"))
+        if production.engine is compare.diegod:
+            compare.diegod.site.run("domain", "allow", staging.directory.name, f"{domain}/cache")
+            staging.await_output("worker", f"wget -qO- cache.{domain}.internal")
+        return found
+
+    failing = ("a new project", "store", "store.internal", "cache", "an image's port")
+    compare(scenario, dict.fromkeys(failing, "failed"))
 
 
 def test_the_implicit_names_resolve_forwards_and_in_reverse(compare: Comparison) -> None:

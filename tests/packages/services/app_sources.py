@@ -10,6 +10,12 @@ from tests.push.base_images import image_source
 from tests.push.database_packages import BASE_IMAGE, RELEASE
 from tests.repo import tree
 
+#: The index stands in for public servers, so every domain may reach it.
+_PREPARE_DOMAIN = (
+    "diegod config set grants --domain packages --cell m1 path=/mnt/shared/index:ro;"
+    "diegod domain isolate packages --off"
+)
+
 
 def start_registry(stack, site, directory, names=("nginx:stable", "python:3.13", BASE_IMAGE)):
     """Start a mirror of Docker Hub, and return the settings with which a cell uses it."""
@@ -33,7 +39,7 @@ def start_package_index(site, client):
         shutil.copytree(packages.PACKAGES / name, site.shared / "index" / name)
     shutil.copy(Path(packages.__file__).with_name("index_server.py"), site.shared / "index")
     client.run(
-        "diegod config set grants --domain packages --cell m1 path=/mnt/shared/index:ro;"
+        f"{_PREPARE_DOMAIN};"
         "diegod lrp run index -d packages --image python:3.13 --port 8080 --check tcp:8080 "
         "-m 4 --memory-limit 128 --oom-score-adj -900 "
         "-v /mnt/shared/index:/index:ro -w /index -- python index_server.py",
@@ -45,7 +51,7 @@ def start_debian_mirror(site, client):
     """Start an index like `start_package_index`, but only for apt. It needs no image."""
     shutil.copytree(packages.PACKAGES / RELEASE, site.shared / "index" / RELEASE)
     client.run(
-        "diegod config set grants --domain packages --cell m1 path=/mnt/shared/index:ro;"
+        f"{_PREPARE_DOMAIN};"
         "diegod lrp run index -d packages --port 8080 -v /mnt/shared/index:/index:ro "
         "-- httpd -f -p 8080 -h /index"
     )

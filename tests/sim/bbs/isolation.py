@@ -1,8 +1,9 @@
 """An admin changes the isolation of the teams' domains during BBS faults.
 
 The teams refresh their own domains and try to open each other's. The invariants: only the admin's
-requests change a domain's access, no domain becomes isolated while a cell cannot enforce that, and
-the default is on exactly if a member has set it.
+requests change a domain's access, no domain of this new cluster counts as open since an upgrade, no
+domain becomes isolated while a cell cannot enforce that, and the default is on exactly if a member
+has set it.
 """
 
 import asyncio
@@ -111,4 +112,4 @@ def wrong_defaults(bbs: "Bbs") -> list[str]:
 
 
 def _access(row: Domain) -> object:
-    return row.HasField("isolated"), row.isolated, list(row.allow_rules)
+    return row.HasField("isolated"), row.isolated, row.open_since_upgrade, list(row.allow_rules)

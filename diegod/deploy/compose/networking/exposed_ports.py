@@ -1,7 +1,7 @@
 """Gives a Compose service without ports the ports that its image exposes.
 
-Services of one project reach each other on any port. Other domains, routes and the
-`DIEGOD_SERVICE_` variables need declared ports, and few Compose files list them.
+Services of one project reach each other on any port. Routes, allow rules, the `DIEGOD_SERVICE_`
+variables and machines without a tunnel need declared ports, and few Compose files list them.
 """
 
 import asyncio

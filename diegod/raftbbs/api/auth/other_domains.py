@@ -79,7 +79,8 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
         "replicas max_loss_ms"
     ),
     r.Domain: _fields(
-        "domain ttl_s fresh_until hostnames isolated confined maintenance provenance"
+        "domain ttl_s fresh_until hostnames isolated confined open_since_upgrade maintenance "
+        "provenance"
     ),
     r.RouteMaintenance: _fields("hostname path since"),
     r.App: _fields("name domain current_release created_at expires_at removing provenance"),

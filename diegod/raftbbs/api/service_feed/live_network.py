@@ -4,13 +4,13 @@ import asyncio
 import hashlib
 from collections.abc import Callable, Iterator, Sequence
 
-from diegod.raftbbs.api.cluster.network_policy import network_policy
+from diegod.models.network.reachability import has_same_defaults
+from diegod.raftbbs.api.cluster.network_policy import default_policy, network_policy
 from diegod.raftbbs.api.feed_index import FeedIndex
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
 from diegod.raftbbs.api.service_feed.network_index import NetworkIndex
 from diegod.raftbbs.api.service_feed.policy_changes import PolicyChanges
 from diegod.raftbbs.api.service_feed.topics import FeedPosition
-from diegod.raftbbs.core.cluster.isolation_default import isolating_members
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.record_pb2 import Cell, Change, Domain, NetworkNode
 
@@ -51,11 +51,11 @@ class LiveNetwork(FeedIndex):
         now = asyncio.get_running_loop().time()
         self.index.topics.revision = self.revision
         has_new_rules = sum(map(self._policy_changes.note, changes)) > 0
-        # A change of the default is announced by a change of a domain.
-        if has_new_rules or any(each.HasField("domain") for each in changes):
+        # A change of a domain announces a new setting, but nothing announces a new format.
+        policy, has_domain = self.index.policy, any(each.HasField("domain") for each in changes)
+        if has_new_rules or has_domain or not policy.isolate_new_domains:
             with self._handle.state() as state:
-                default = bool(isolating_members(state))
-                if has_new_rules or default != self.index.policy.isolate_by_default:
+                if has_new_rules or not has_same_defaults(policy, default_policy(state)):
                     self._read_policy(state)
         for change in changes:
             self.index.apply(change, now)

@@ -9,7 +9,7 @@ from typing import Any
 
 from diegod.internal.v1.ring_pb2 import Service, ServiceInstance, WatchServicesReply
 from diegod.models.network.feed_rows import service_callee
-from diegod.models.network.reachability import AccessPolicy, Scope
+from diegod.models.network.reachability import AccessPolicy, Scope, has_same_defaults
 from diegod.raftbbs.api.service_feed import rows
 from diegod.raftbbs.api.service_feed.cell_domains import CellDomains
 from diegod.raftbbs.api.service_feed.topics import Audience, Topics
@@ -70,7 +70,7 @@ class NetworkIndex:
             for domain in policy.domains
         }
         self.topics.put(None, "policy", encode(policy=policy), b"", is_urgent=True)
-        is_default_new = policy.isolate_by_default != old.isolate_by_default
+        is_default_new = not has_same_defaults(old, policy)
         for name in self._services_in if is_default_new else _changed_domains(old, policy):
             for guid, service in self._services_in.get(name, {}).items():
                 self._set_audience(guid, self._audience(service))

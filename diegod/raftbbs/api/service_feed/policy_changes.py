@@ -5,6 +5,7 @@ Building it reads all domains, so frequent changes, such as marking one fresh, m
 
 from collections.abc import Iterator
 
+from diegod.models.network.allow_rules import has_access_settings
 from diegod.models.network.published_ports import is_loopback
 from diegod.models.network.reachability import AccessPolicy
 from diegod.v1.definition_pb2 import PublishedPort
@@ -63,8 +64,8 @@ class PolicyChanges:
         before = self._rules.pop(row.domain, None)
         isolated = row.isolated if row.HasField("isolated") else None
         rules = [(each.from_domain, each.service, each.port) for each in row.allow_rules]
-        if not is_removed and (rules or row.confined or isolated is not None):
-            self._rules[row.domain] = (isolated, row.confined, rules)
+        if not is_removed and has_access_settings(row):
+            self._rules[row.domain] = (isolated, row.confined, row.open_since_upgrade, rules)
         return before != self._rules.get(row.domain)
 
     def _note_instance(self, row: ActualLrp, *, is_removed: bool) -> bool:

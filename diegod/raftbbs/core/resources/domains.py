@@ -6,7 +6,12 @@ Marking a domain fresh confirms, for a limited time, that its list of desired LR
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.limits import DOMAIN_ALLOW_RULES_MAX, DOMAIN_HOSTNAMES_MAX, DOMAIN_JOBS_MAX
-from diegod.models.network.allow_rules import changed_access, missing_rules, rule_text
+from diegod.models.network.allow_rules import (
+    changed_access,
+    has_access_settings,
+    missing_rules,
+    rule_text,
+)
 from diegod.models.timestamps import NS_PER_S, set_stamp, stamp
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.core.cells.isolation import isolation_refusal
@@ -53,7 +58,7 @@ def upsert_domain(view: View, command: c.UpsertDomain, context: CommandContext) 
         if old is not None:
             domain.allow_rules.extend(old.allow_rules)
             domain.maintenance.extend(old.maintenance)
-            domain.confined = old.confined
+            domain.confined, domain.open_since_upgrade = old.confined, old.open_since_upgrade
             if old.HasField("isolated"):
                 domain.isolated = old.isolated
         domain.jobs.extend(merged_jobs(view, old, command.jobs))
@@ -91,7 +96,7 @@ def set_access(view: View, command: c.SetDomainAccess, context: CommandContext) 
     confines = domain.confined and not before.confined
     if (isolates or confines) and (refusal := isolation_refusal(view, confines=confines)):
         return refusal
-    return _stored(old, domain, context)
+    return stored_domain(old, domain, context)
 
 
 def set_maintenance(view: View, command: c.SetMaintenance, context: CommandContext) -> Decision:
@@ -115,10 +120,11 @@ def with_maintenance(
         return ()
     domain.ClearField("maintenance")
     domain.maintenance.extend(entries)
-    return _stored(old, domain, context).changes
+    return stored_domain(old, domain, context).changes
 
 
-def _stored(old: Domain | None, domain: Domain, context: CommandContext) -> Changed:
+def stored_domain(old: Domain | None, domain: Domain, context: CommandContext) -> Changed:
+    """Return the change that stores a domain. A new record does not mark the domain as fresh."""
     if old is not None:
         return changed(domain)
     if domain.domain != DEFAULT_DOMAIN:
@@ -163,8 +169,8 @@ def remove_domain(view: View, command: c.RemoveDomain, context: CommandContext) 
     if domain.isolated:
         return Refused(
             Reason.INVALID_STATE_TRANSITION,
-            f"domain {domain.domain} is isolated, and removing its record would open it. "
-            f"First run: diegod domain isolate {domain.domain} --off",
+            f"domain {domain.domain} is isolated, and removing its record would open its shared "
+            f"networks. First run: diegod domain isolate {domain.domain} --default",
         )
     if domain.maintenance:
         return Refused(
@@ -177,9 +183,8 @@ def remove_domain(view: View, command: c.RemoveDomain, context: CommandContext) 
 
 def _on_new_epoch(domain: Domain, opening: Opening, revision: int) -> Carried:
     """Mark the domain as stale, and retain everything else."""
-    has_rules = domain.egress_rules or domain.hostnames or domain.allow_rules or domain.jobs
-    has_settings = domain.HasField("quota") or domain.HasField("isolated") or domain.confined
-    if not (has_rules or has_settings or domain.maintenance):
+    has_rules = domain.egress_rules or domain.hostnames or domain.jobs or domain.maintenance
+    if not (has_rules or domain.HasField("quota") or has_access_settings(domain)):
         return Carried.DROPPED
     domain.ttl_s = domain.ttl_s or 1
     domain.fresh_until.CopyFrom(stamp(opening.at_ns))

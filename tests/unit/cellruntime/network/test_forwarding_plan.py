@@ -242,6 +242,7 @@ def random_changes(view, chance, count):
                 fields = {"policy": chance.choice([NetworkPolicy(), isolated(), isolated(*rules)])}
                 fields["policy"].domains.add(domain="blog", confined=chance.random() < 0.4)
                 fields["policy"].isolate_by_default = chance.random() < 0.2
+                fields["policy"].isolate_new_domains = chance.random() < 0.3
             case 6:
                 task = TaskAddress(task_guid=guid, cell_id=f"cell-{cell}", networks=networks)
                 task.domain = chance.choice(domains)

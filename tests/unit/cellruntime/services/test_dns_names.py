@@ -59,8 +59,8 @@ def view(
 
 def test_short_names_and_aliases_resolve_only_inside_their_domain() -> None:
     db = service("Shop-DB", "shop", 1, name="db", aliases=["My_SQL", "a.example.com"], instances=1)
-    outside = ["db.shop.internal", "shop-db.internal", "shop-db.shop.internal"]
-    inside = [*outside, "db", "db.internal", "shop-db"]
+    outside = ["db.shop.internal", "shop-db.shop.internal"]
+    inside = [*outside, "db", "db.internal", "shop-db", "shop-db.internal"]
 
     def with_instances(names: list[str]) -> dict[str, str]:
         return dict.fromkeys(names, "240.1.0.0") | {f"0.{name}": "240.1.0.1" for name in names}
@@ -68,6 +68,11 @@ def test_short_names_and_aliases_resolve_only_inside_their_domain() -> None:
     aliases = dict.fromkeys(["my_sql", "my_sql.internal", "a.example.com"], "240.1.0.0")
     assert view(SHOP, db) == with_instances(inside) | aliases
     assert view(BLOG, db) == with_instances(outside)
+
+
+def test_an_allow_rule_gives_no_short_name() -> None:
+    allowed = Domain(domain="shop", isolated=True, allow_rules=[AllowRule(from_domain="blog")])
+    assert set(view(BLOG, service("db", "shop", 1), domains=[allowed])) == {"db.shop.internal"}
 
 
 def test_a_name_wins_over_a_guid_an_alias_and_another_domain() -> None:
@@ -121,10 +126,10 @@ def test_each_name_has_one_address_and_surplus_instances_have_names() -> None:
     )
     services = service("WEB", "shop", 1, instances=3), service("web", "shop", 2, instances=1)
     names = view(BLOG, *services, instances=[surplus])
-    assert {name: ip for name, ip in names.items() if "shop" not in name} == {
-        "web.internal": "240.2.0.0",
-        "0.web.internal": "240.2.0.1",
-        "7.web.internal": "240.2.0.8",
+    assert names == {
+        "web.shop.internal": "240.2.0.0",
+        "0.web.shop.internal": "240.2.0.1",
+        "7.web.shop.internal": "240.2.0.8",
     }
 
 
@@ -216,4 +221,4 @@ def test_no_name_resolves_to_a_service_that_the_scope_may_not_reach(
             target = services[int(address.split(".")[1])]
             assert policy.access(scope, service_callee(target)).is_any
             is_neighbour = share_network(scope, service_callee(target).scope)
-            assert name.endswith(".internal") or is_neighbour
+            assert name.endswith(f".{target.domain}.internal") or is_neighbour

@@ -124,14 +124,18 @@ async def test_each_scope_resolves_its_own_names(servers: DnsServers, tcp: bool)
         (at[SHOP], "pool"): "240.2.0.0 240.3.0.0",
         (at[BLOG], "db"): "240.1.0.0",
         (at[BLOG], "db.shop.internal"): "240.2.0.0",
-        (at[BLOG], "cache.internal"): "240.3.0.0",
+        (at[BLOG], "cache.shop.internal"): "240.3.0.0",
         (at[BACK], "db"): NXDOMAIN,
         (at[BACK], "db.internal"): NXDOMAIN,
         (at[BACK], "db.shop.internal"): NXDOMAIN,
         (at[BACK], "0.db.shop.internal"): NXDOMAIN,
         (at[BACK], "db.blog.internal"): "240.1.0.0",
-        (shared, "db.internal"): "240.1.0.0",
+        (shared, "db.blog.internal"): "240.1.0.0",
     }
+    if tcp:
+        del expected[at[SHOP], "2.db.internal"]  # it is forwarded, and the mock has no TCP
+    else:
+        expected[at[BLOG], "cache.internal"] = expected[shared, "db.internal"] = NXDOMAIN
     if tcp and not dnsmasq.has_subdomain_patterns():
         del expected[at[BACK], "db"]  # it is forwarded, and the mock has no TCP
     assert {key: lookup(*key, tcp=tcp) for key in expected} == expected
@@ -150,7 +154,7 @@ async def test_only_exact_names_are_claimed(servers: DnsServers, upstream: Upstr
     claimed = [(at[BLOG], "corp.internal"), (at[BLOG], "0.corp.blog.internal")]
     if dnsmasq.has_subdomain_patterns():
         claimed += [(at[BLOG], name) for name in ("com", "0.com", "db.example.com")]
-        claimed += [(at[SHOP], name) for name in ("corp.internal", "0.corp.blog.internal")]
+        claimed += [(at[SHOP], name) for name in ("corp.blog.internal", "0.corp.blog.internal")]
     else:
         own["primary.corp.internal"] = NXDOMAIN
     assert {name: lookup(at[BLOG], name) for name in own} == own
@@ -166,24 +170,24 @@ async def test_a_change_applies_when_update_returns(servers: DnsServers) -> None
     for block in range(1, 20):
         assert services.take(WatchServicesReply(services=[service("db", "blog", block)]))
         at = await servers.update(services, [SHOP, BLOG])
-        assert {lookup(each, "db.internal") for each in at.values()} == {f"240.{block}.0.0"}
+        assert {lookup(each, "db.blog.internal") for each in at.values()} == {f"240.{block}.0.0"}
 
     closed = Domain(domain="blog", isolated=True)
     services.take(WatchServicesReply(policy=NetworkPolicy(domains=[closed])))
     assert await servers.update(services, [SHOP, BLOG]) == at
-    assert lookup(at[SHOP], "db.internal") == NXDOMAIN
-    assert lookup(at[BLOG], "db.internal") == "240.19.0.0"
+    assert lookup(at[SHOP], "db.blog.internal") == NXDOMAIN
+    assert lookup(at[BLOG], "db.blog.internal") == "240.19.0.0"
 
     closed.allow_rules.append(AllowRule(from_domain="shop"))
     services.take(WatchServicesReply(policy=NetworkPolicy(domains=[closed])))
     await servers.update(services, [SHOP, BLOG])
-    assert lookup(at[SHOP], "db.internal") == "240.19.0.0"
-    assert lookup(servers.shared_address, "db.internal") == NXDOMAIN
+    assert lookup(at[SHOP], "db.blog.internal") == "240.19.0.0"
+    assert lookup(servers.shared_address, "db.blog.internal") == NXDOMAIN
 
     services.expect_snapshot()
     services.take(WatchServicesReply(rows_end=True))
     await servers.update(services, [SHOP, BLOG])
-    assert {lookup(each, "db.internal") for each in at.values()} == {NXDOMAIN}
+    assert {lookup(each, "db.blog.internal") for each in at.values()} == {NXDOMAIN}
 
 
 async def test_a_tcp_connection_does_not_keep_old_names(
@@ -195,11 +199,11 @@ async def test_a_tcp_connection_does_not_keep_old_names(
         socket.create_connection((at[SHOP], DNS_PORT), 5) as own,
         socket.create_connection((at[BLOG], DNS_PORT), 5) as other,
     ):
-        assert resolve_with(own, "db") == resolve_with(other, "db.internal") == "240.1.0.0"
+        assert resolve_with(own, "db") == resolve_with(other, "db.shop.internal") == "240.1.0.0"
         await servers.update(directory_of(service("db", "shop", 2)), [SHOP, BLOG])
         await servers.keep_running()
         assert own.recv(1) == b""
-        until("the new address", lambda: resolve_with(other, "db.internal") == "240.2.0.0")
+        until("the new address", lambda: resolve_with(other, "db.shop.internal") == "240.2.0.0")
 
 
 async def test_servers_are_adopted_restarted_and_stopped(
@@ -213,7 +217,7 @@ async def test_servers_are_adopted_restarted_and_stopped(
     await successor.open()
     await successor.keep_running()
     assert (successor.shared_address, pids(directory)) == (servers.shared_address, before)
-    assert lookup(at[BLOG], "db.internal") == lookup(at[SHOP], "db") == "240.1.0.0"
+    assert lookup(at[BLOG], "db.shop.internal") == lookup(at[SHOP], "db") == "240.1.0.0"
 
     with socket.create_connection((at[SHOP], DNS_PORT), 5) as client:
         assert resolve_with(client, "db") == "240.1.0.0"  # this child process survives the kill
@@ -222,17 +226,17 @@ async def test_servers_are_adopted_restarted_and_stopped(
         cmdlines = [Path(f"/proc/{pid}/cmdline") for pid in before.values()]
         until("they exit", lambda: not any(_has_content(each) for each in cmdlines))
         await successor.keep_running()
-    assert lookup(at[BLOG], "db.internal") == lookup(at[SHOP], "db") == "240.1.0.0"
+    assert lookup(at[BLOG], "db.shop.internal") == lookup(at[SHOP], "db") == "240.1.0.0"
 
     assert await successor.update(services, [SHOP]) == {SHOP: at[SHOP]}
     with pytest.raises(ConnectionRefusedError):
-        lookup(at[BLOG], "db.internal")
+        lookup(at[BLOG], "db.shop.internal")
     assert await successor.update(services, [SHOP, BLOG]) == at
-    assert lookup(at[BLOG], "db.internal") == "240.1.0.0"
+    assert lookup(at[BLOG], "db.shop.internal") == "240.1.0.0"
     dns_servers.remove(directory)
     for address in (at[SHOP], successor.shared_address):
         with pytest.raises(ConnectionRefusedError):
-            lookup(address, "db.internal")
+            lookup(address, "db.shop.internal")
 
 
 def _has_content(file: Path) -> bool:
@@ -262,7 +266,7 @@ async def test_the_previous_release_answers_until_the_handover(
     joined, plugin = unique_address(directory, "joined"), unique_address(directory, "plugin")
     (directory / "dnsmasq.conf").write_text(
         f"listen-address={joined},{plugin}\nbind-interfaces\nport={DNS_PORT}\npid-file\n"
-        "log-facility=/dev/null\nno-resolv\nno-hosts\nhost-record=db.internal,240.9.0.0\n"
+        "log-facility=/dev/null\nno-resolv\nno-hosts\nhost-record=db.shop.internal,240.9.0.0\n"
     )
     background.begin([dnsmasq.find(), "-C", str(directory / "dnsmasq.conf")])
     monkeypatch.setattr(dns_servers, "HANDOVER_S", 0)
@@ -270,13 +274,13 @@ async def test_the_previous_release_answers_until_the_handover(
     await servers.open()
     await servers.keep_running()
     await servers.update(directory_of(service("db", "shop", 1)), [])
-    assert lookup(joined, "db.internal") == lookup(plugin, "db.internal") == "240.9.0.0"
+    assert lookup(joined, "db.shop.internal") == lookup(plugin, "db.shop.internal") == "240.9.0.0"
 
     await servers.keep_running()
-    assert lookup(plugin, "db.internal") == "240.1.0.0"
+    assert lookup(plugin, "db.shop.internal") == "240.1.0.0"
     assert lookup(plugin, "example.com") == OUTSIDE["example.com"]
     with pytest.raises(ConnectionRefusedError):
-        lookup(joined, "db.internal")
+        lookup(joined, "db.shop.internal")
 
 
 async def test_unanswered_queries_of_one_client_do_not_affect_others(
@@ -292,7 +296,7 @@ async def test_unanswered_queries_of_one_client_do_not_affect_others(
                     await asyncio.sleep(0.001)
     for address in at.values():
         assert lookup(address, "example.com") == OUTSIDE["example.com"]
-        assert lookup(address, "db.internal") == "240.1.0.0"
+        assert lookup(address, "db.blog.internal") == "240.1.0.0"
     for pid in pids(directory).values():
         assert len(list(Path(f"/proc/{pid}/fd").iterdir())) < 200
 

@@ -33,6 +33,7 @@ def random_reply(generator):
             case 3:
                 result.policy.Clear()
                 result.policy.isolate_by_default = choice((False, False, True))
+                result.policy.isolate_new_domains = choice((False, False, True))
                 rules = [{"from_domain": choice(("blog", "other")), "port": choice((0, 9))}]
                 result.policy.domains.add(
                     domain=choice(DOMAINS), isolated=choice((None, True, False)), allow_rules=rules

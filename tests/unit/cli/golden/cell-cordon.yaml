@@ -47,6 +47,7 @@ cell:
   - confined-domains
   - container-options
   - database-members
+  - default-isolation
   - detached-exec
   - drain-timeout
   - egress-rules

@@ -15,3 +15,4 @@ allow_rules: []
 jobs: []
 maintenance: []
 confined: false
+open_since_upgrade: false

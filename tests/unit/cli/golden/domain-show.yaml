@@ -16,6 +16,7 @@ domain:
   jobs: []
   maintenance: []
   confined: false
+  open_since_upgrade: false
 fresh: true
 lrps: 1
 tasks: 2

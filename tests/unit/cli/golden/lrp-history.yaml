@@ -38,6 +38,7 @@ definition:
     udp: false
     host_port: 0
     public:
+    inferred: false
   check_definition:
     checks:
     - tcp_check:

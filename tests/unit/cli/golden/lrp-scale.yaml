@@ -82,6 +82,7 @@ definition:
     udp: false
     host_port: 0
     public:
+    inferred: false
   check_definition:
     checks:
     - tcp_check:
@@ -211,6 +212,7 @@ ports:
   udp: false
   host_port: 0
   public:
+  inferred: false
 virtual_address: ""
 routes:
   http:

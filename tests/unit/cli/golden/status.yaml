@@ -173,9 +173,11 @@ network:
       jobs: []
       maintenance: []
       confined: false
+      open_since_upgrade: false
     closed_host_ports: []
     closed_published_ports: []
     ports_closed_to_confined: []
+    isolate_new_domains: false
   problems:
   - cell_id: cell-1
     peer_cell_id: cell-2

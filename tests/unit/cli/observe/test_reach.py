@@ -159,6 +159,26 @@ def test_other_domains_reach_declared_ports_unless_isolated(site: Site) -> None:
     assert [*site.stops("shop/db:5432")] == ["isolated", "cannot_isolate"]
 
 
+def test_a_new_domain_needs_an_allow_rule_or_a_shared_network(site: Site) -> None:
+    site.network.policy.isolate_new_domains = True
+    assert site.stops("shop/db") == {"isolated": "diegod domain allow blog shop/db"}
+    site.lrps["web"].networks.append("shop/default")
+    assert site.stops("shop/db:9") == {}
+    site.network.policy.domains.add(domain="shop", isolated=True)
+    assert [*site.stops("shop/db:9")] == ["isolated"]
+
+
+def test_an_inferred_port_of_an_open_domain_needs_an_allow_rule(site: Site) -> None:
+    site.network.policy.isolate_new_domains = True
+    shop = site.network.policy.domains.add(domain="shop", open_since_upgrade=True)
+    assert site.stops("shop/db:5432") == {}
+    [database] = (each for each in site.lrps.values() if each.domain == "shop")
+    database.ports[0].inferred = True
+    assert "`expose`" in site.stops("shop/db:5432")["inferred_port"]
+    shop.allow_rules.add(from_domain="blog")
+    assert site.stops("shop/db:5432") == {}
+
+
 def test_a_confined_domain_needs_an_allow_rule(site: Site) -> None:
     site.network.policy.domains.add(domain="blog", confined=True)
     assert site.stops("db:9") == {}

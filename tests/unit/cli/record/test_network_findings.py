@@ -5,6 +5,7 @@ from itertools import permutations
 
 import pytest
 
+from diegod.models.definitions.features import CELL_FEATURES, DEFAULT_ISOLATION
 from diegod.models.errors import DomainError, Reason
 from diegod.status.network_findings import isolation_advice, network_findings
 from diegod.status.peer_findings import NetworkFinding, peer_findings
@@ -117,12 +118,37 @@ def test_old_cells_use_host_ports_and_do_not_enforce_isolation() -> None:
     ]
 
 
-def test_isolation_is_recommended_once_users_are_restricted() -> None:
-    assert not [*isolation_advice(a_network())]
-    network = a_network(has_restricted_users=True)
-    assert [each.kind for each in isolation_advice(network)] == ["isolation_recommended"]
-    network.policy.domains.add(domain="shop", isolated=True)
-    assert not [*isolation_advice(network)]
+def test_the_domains_that_an_upgrade_left_open_are_named_with_the_fix() -> None:
+    network = a_network()
+    network.policy.isolate_new_domains = True
+    network.policy.domains.add(domain="blog", isolated=False)
+    assert not [*isolation_advice(network, [])]
+    network.policy.domains.add(domain="shop", open_since_upgrade=True)
+    [found] = isolation_advice(network, [])
+    assert ("shop" in found.text, "blog" in found.text, found.is_failure) == (True, False, False)
+    assert found.fix.startswith("diegod domain isolate shop --default")
+    network.policy.isolate_by_default = True
+    assert not [*isolation_advice(network, [])]
+
+
+def test_a_cell_without_the_default_isolation_is_a_note_and_no_failure() -> None:
+    network, cells = (
+        a_network(2),
+        [Cell(cell_id=f"cell-{n}", features=CELL_FEATURES) for n in (1, 2)],
+    )
+    network.policy.isolate_new_domains = True
+
+    def named_cells():
+        assert not any(each.is_failure for each in network_findings(network, cells))
+        return [each.cell_ids for each in isolation_advice(network, cells)]
+
+    assert named_cells() == []
+    network.nodes[1].cannot_isolate = "it uses exec"
+    assert named_cells() == [("cell-2",)]
+    cells[0].features.remove(DEFAULT_ISOLATION)
+    assert named_cells() == []
+    network.has_restricted_users = True
+    assert named_cells() == [("cell-1", "cell-2")]
 
 
 @pytest.fixture

@@ -106,6 +106,7 @@ WITH_A_FEATURE |= dict.fromkeys(
 )
 #: Fields since format 3 that an older cell may ignore, because the workload still works there.
 OPTIONAL_FOR_CELLS = {"LrpDefinition.resolve_to_self", "LrpDefinition.dns_mode"}
+OPTIONAL_FOR_CELLS.add("PortMapping.inferred")  # the default isolation blocks no cell
 OPTIONAL_FOR_CELLS.add("HttpRoute.https_redirect_when_certified")  # a later push adds the redirect
 
 

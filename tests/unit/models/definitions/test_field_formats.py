@@ -15,7 +15,11 @@ def test_each_cell_feature_added_after_format_3_is_mapped_to_its_fields() -> Non
     without_fields |= {features.NESTED_IMAGE_VOLUMES, features.API_SOCKET}
     without_fields |= {features.CONFINED_DOMAINS, features.GIT_POLLS, features.DATABASE_MEMBERS}
     without_fields |= {features.ROUTE_OPTIONS, features.DETACHED_EXEC, features.FILE_CONTENT}
-    without_fields |= {features.FILE_EDITS, features.BACKGROUND_PROCESSES}
+    without_fields |= {
+        features.FILE_EDITS,
+        features.BACKGROUND_PROCESSES,
+        features.DEFAULT_ISOLATION,
+    }
     of_later_formats = {features.SHARED_NETWORKS, features.BACKEND_CHOICE}
     assert FIELDS_OF_FEATURE.keys() == newer - without_fields - of_later_formats
 

@@ -150,17 +150,22 @@ async def test_only_one_of_two_concurrent_requests_gets_the_name(teams):
     assert [isinstance(each, DomainError) for each in outcomes] == [False, True]
 
 
+async def test_guids_of_two_domains_that_differ_in_case_need_an_admin_and_share_no_dns_name(teams):
+    await teams.lrp(ADMIN, service("OrdersDB", "shop"))
+    error = await refused(teams.lrp(BLOG, service("ordersdb", "blog")))
+    assert error.reason is Reason.RESOURCE_CONFLICT
+    await teams.lrp(ADMIN, service("ordersdb", "blog"))
+    assert await collisions(teams) == []
+
+
 @pytest.mark.parametrize(
     ("first", "second", "kind", "name"),
     [
-        (service("OrdersDB", "shop"), service("ordersdb", "blog"), "DNS_NAME", "ordersdb.internal"),
         (service("a-b", "blog"), service("a_b", "blog"), "VARIABLE", "DIEGOD_SERVICE_A_B"),
         (service("a", "blog", port="b"), service("a-b", "blog"), "VARIABLE", "DIEGOD_SERVICE_A_B"),
     ],
 )
-async def test_names_that_collide_in_dns_or_in_variables_are_rejected(
-    teams, first, second, kind, name
-):
+async def test_names_that_collide_in_variables_are_rejected(teams, first, second, kind, name):
     await teams.lrp(ADMIN, first)
     error = await refused(teams.lrp(BLOG, second))
     assert error.reason is Reason.RESOURCE_CONFLICT

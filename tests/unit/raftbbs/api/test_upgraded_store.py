@@ -32,7 +32,6 @@ async def teams(tmp_path, monkeypatch):
 async def test_names_that_collide_are_reported_and_keep_working(teams):
     status = await teams.call(SHOP, "ClusterService/GetStatus")
     assert [(each.kind, each.name) for each in status.collisions] == [
-        (NameCollision.DNS_NAME, "ordersdb.internal"),
         (NameCollision.HOST_NAME, "shop.example.test"),
         (NameCollision.HOST_NAME, "www.shop.example.test"),
     ]

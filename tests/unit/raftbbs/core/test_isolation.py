@@ -9,6 +9,7 @@ from diegod.models.cluster.domain_freshness import is_fresh
 from diegod.models.definitions.features import CELL_FEATURES, CONFINED_DOMAINS
 from diegod.models.errors import Reason
 from diegod.models.limits import DOMAIN_ALLOW_RULES_MAX
+from diegod.models.network.reachability import AccessPolicy
 from diegod.raftbbs.api.cluster.network_policy import network_policy
 from diegod.raftbbs.backup.new_epoch import begin_epoch
 from diegod.raftbbs.core.stored_text import RESTORED
@@ -20,6 +21,7 @@ from tests.unit.raftbbs.core.replica_board import ReplicaBoard
 ANN = "user/ann"
 BLOG = AllowRule(from_domain="blog", service="api", port=80)
 CLOSED = NetworkPolicy(domains=[Domain(domain="shop", isolated=True, allow_rules=[BLOG])])
+CLOSED.isolate_new_domains = True
 
 
 @pytest.fixture
@@ -64,7 +66,7 @@ def test_an_upsert_a_removal_and_a_restore_do_not_open_a_domain(board: ReplicaBo
     assert not board.say(ANN, upsert_domain=c.UpsertDomain(domain="shop", ttl_s=60)).reason
     removal = board.say(ANN, remove_domain=c.RemoveDomain(domain="shop"))
     assert removal.reason == Reason.INVALID_STATE_TRANSITION
-    assert "diegod domain isolate shop --off" in removal.message
+    assert "diegod domain isolate shop --default" in removal.message
     restore(board)
     assert network_policy(board.state()) == CLOSED
     change(board, isolation=Access.OFF)
@@ -199,3 +201,59 @@ def test_a_cell_without_confinement_gets_only_other_domains(board: ReplicaBoard)
         place = c.PlaceTask(task_guid=name, row_revision=revision, cell_id="c1", cell_incarnation=1)
         reason = board.say("brain/b1", place_task=place).reason
         assert reason == (Reason.RESOURCE_CONFLICT if name == "shop" else "")
+
+
+def upgraded(directory: Path, *, isolate_domains: bool = False) -> ReplicaBoard:
+    """Return a store that had a domain of each kind at format 7."""
+    board = ReplicaBoard.open(directory, cluster_format=7)
+    commands = (
+        {
+            "desire_lrp": {
+                "desired_lrp": {"process_guid": "a", "domain": "lrps"},
+                "definition": b"x",
+            }
+        },
+        {"desire_task": {"task": {"task_guid": "b", "domain": "tasks"}}},
+        {"desire_schedule": {"schedule": {"name": "c", "domain": "schedules"}}},
+        {"upsert_domain": {"domain": "record", "ttl_s": 600}},
+    )
+    assert not any(board.say(ANN, **each).reason for each in commands)
+    change(board, "isolated", isolation=Access.ON)
+    change(board, "opened", isolation=Access.OFF)
+    report(board, "m1", isolate_domains)
+    assert not board.say("bbs/m1", raise_format={"cluster_format": 8}).reason
+    return board
+
+
+def open_domains(board: ReplicaBoard) -> set[str]:
+    policy = AccessPolicy(network_policy(board.state()))
+    names = ("lrps", "tasks", "schedules", "record", "isolated", "opened", "default", "new")
+    return {each for each in names if not policy.is_closed(each)}
+
+
+def test_format_8_isolates_only_new_domains(tmp_path: Path) -> None:
+    board = upgraded(tmp_path)
+    assert open_domains(board) == {"lrps", "tasks", "schedules", "record", "opened"}
+    fresh = [e.domain for e in board.state().scan(Domain) if is_fresh(e.domain, e, board.at_ns)]
+    assert fresh == ["record"]
+
+    board.say(ANN, upsert_domain=c.UpsertDomain(domain="lrps", ttl_s=60))
+    change(board, "tasks", add_rules=[BLOG], replace_rules=True)
+    change(board, "schedules", isolation=Access.DEFAULT)
+    assert open_domains(board) == {"lrps", "tasks", "record", "opened"}
+    report(board, "m1", True)
+    assert open_domains(board) == {"opened"}
+
+
+def test_format_8_opens_no_domain_that_the_setting_has_isolated(tmp_path: Path) -> None:
+    board = upgraded(tmp_path, isolate_domains=True)
+    report(board, "m1", False)
+    assert open_domains(board) == {"opened"}
+
+
+def test_the_default_isolation_blocks_no_cell(tmp_path: Path) -> None:
+    board = ReplicaBoard.open(tmp_path, cluster_format=8)
+    join(board, "c1", cannot_isolate="it uses exec")
+    assert not change(board, isolation=Access.DEFAULT, add_rules=[BLOG]).reason
+    assert open_domains(board) == set()
+    assert register(board).unhealthy_reason == review(board).unhealthy_reason == ""

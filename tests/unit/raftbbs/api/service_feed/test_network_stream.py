@@ -139,6 +139,9 @@ async def test_a_cell_receives_a_domain_when_a_workload_of_it_is_placed(
         await cluster.run_task("other", "shop", C2, "10.48.2.2")
         await stream.catch_up()
         directory = stream.directory
+        assert (list(directory.services), directory.tasks) == ([], {})
+        await cluster.access("shop", isolation=DomainAccessChange.OFF)
+        await stream.catch_up()
         assert (list(directory.services), directory.tasks) == (["web"], {})
         await cluster.claim("web", C1)
         await stream.until(lambda directory: directory.serves("shop"))

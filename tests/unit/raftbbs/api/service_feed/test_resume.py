@@ -22,6 +22,7 @@ from diegod.raftbbs.api.service_feed import (
 )
 from diegod.raftbbs.api.service_feed.watch import ServiceWatch
 from diegod.rpc.network_position import complete_updates
+from diegod.v1.domain_pb2 import DomainAccessChange
 from tests.expected_directory import differences
 from tests.unit.raftbbs.api.service_feed import test_network_stream as network
 from tests.unit.raftbbs.api.service_feed.test_network_stream import HTTP, cluster_in
@@ -133,7 +134,8 @@ async def test_an_election_does_not_prevent_a_resume(tmp_path):
 
 async def test_a_failed_index_closes_its_streams_and_is_reloaded(tmp_path, monkeypatch):
     async with cluster_in(tmp_path) as cluster, cluster.stream() as stream:
-        await stream.next()
+        await cluster.access("shop", isolation=DomainAccessChange.OFF)
+        await stream.catch_up()
         with monkeypatch.context() as patch:
             patch.delattr(network_index, "encode")
             await cluster.desire("web", "shop", ports=[HTTP])
@@ -146,6 +148,7 @@ async def test_a_failed_index_closes_its_streams_and_is_reloaded(tmp_path, monke
 @pytest.mark.parametrize("cells", [1, 50])
 async def test_a_change_is_encoded_once_for_any_number_of_cells(tmp_path, monkeypatch, cells):
     async with cluster_in(tmp_path) as cluster, AsyncExitStack() as stack:
+        await cluster.access("shop", isolation=DomainAccessChange.OFF)
         await cluster.desire("web", "shop", ports=[HTTP])
         callers = [replace(C1, id=f"other-{number}") for number in range(cells)]
         streams = [await stack.enter_async_context(cluster.stream(each)) for each in callers]
