@@ -2,11 +2,13 @@
 
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
 from collections import Counter
 from contextlib import ExitStack
+from itertools import dropwhile
 from pathlib import Path
 
 import pytest
@@ -35,6 +37,14 @@ PAGE = "docs/howto/upgrade.md"
 NEXT = "99.0.0"
 RUN = "diegod upgrade run diegod_*.deb"
 WEB = "diegod lrp run web -n 3 --port 8080 --check http:8080 {} -- httpd -f -p 8080 -h /www"
+PROJECTS = ("shop", "blog")
+#: A project whose caller requests the other project's API by its full name, from another machine.
+PROJECT = """
+diegod lrp run {project}-api -d {project} --cell m2 --port 8080 -- httpd -f -p 8080 -h /www &&
+diegod lrp run {project}-caller -d {project} --cell m3 --detach -- sh -c 'while sleep 0.2; do
+    wget -qO /dev/null http://{other}-api.{other}.internal:8080/ && echo answered || echo lost
+done'
+"""
 _SQL = ("create table notes as select 'retained' as note;", "select note from notes;")
 #: The statements that write to a database of each engine, and that read it.
 ENGINES = {"postgres": _SQL, "mariadb": _SQL, "valkey": ("set note retained\n", "get note\n")}
@@ -111,8 +121,40 @@ def test_an_upgrade_from_the_previous_release_loses_no_request(site, package, tm
     m1, m2, _ = site.cluster(3)
     join(m1, m2, "router")
     m1.run("diegod config set cell.router true")
+    for project, other in (("shop", "blog"), ("blog", "shop")):
+        m1.run(PROJECT.format(project=project, other=other))
+    m1.run("diegod lrp run old -d wiki -n 0 -e URL=http://shop-api:8080/ -- true")
+    until("both projects call each other", lambda: all(calls(m1).values()), 60)
+    before = calls(m1)
+
     printed = upgrade_under_load(site, "## Upgrade all machines", m2, package)
+
     assert printed[-1].endswith(f"upgraded to {__version__}: m2, m3, m1\n")
+    assert "use shop-api.shop.internal" in m1.run("diegod upgrade check").stdout
+    for project, results in calls(m1).items():
+        assert len(results) > len(before[project])
+        assert set(results) == {"answered"}
+    check_domains_after_the_upgrade(m1)
+
+
+def calls(host):
+    """Return the results of each project's calls, from its first answered one on."""
+    logs = {each: host.run(f"diegod logs {each}-caller -d {each}").stdout for each in PROJECTS}
+    results = {each: re.findall("answered|lost", log) for each, log in logs.items()}
+    return {each: [*dropwhile("lost".__eq__, found)] for each, found in results.items()}
+
+
+def check_domains_after_the_upgrade(host):
+    def reaches(name):
+        fetch = f"diegod exec -d blog blog-caller -- wget -qO- http://{name}:8080/"
+        return not host.run(fetch, check=False).returncode
+
+    assert "diegod domain isolate NAME --default" in host.run("diegod status --check").stdout
+    host.run("diegod lrp run news -d news --port 8080 -- httpd -f -p 8080 -h /www")
+    names = ("shop-api.shop.internal", "shop-api", "news.news.internal")
+    assert [reaches(each) for each in names] == [True, False, False]
+    host.run("diegod domain isolate shop --default")
+    until("shop is closed", lambda: not reaches(names[0]), 30)
 
 
 def test_an_upgrade_names_a_valkey_server_of_0_5_until_it_is_repaired(site, package, tmp_path):

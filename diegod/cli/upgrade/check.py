@@ -24,13 +24,14 @@ from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.errors import ConfigError
 from diegod.config.load import load_settings
 from diegod.deploy.checks.unsaved_data import find_unsaved_data
-from diegod.models.errors import DomainError, Problem
-from diegod.v1.record_pb2 import DesiredLrp
+from diegod.models.errors import DomainError
+from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition, TaskScheduleDefinition
 from diegod.views.tables import Column, RecordView
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
+_Stored = LrpDefinition | TaskScheduleDefinition
 _VIEW: RecordView[UpgradeFinding] = RecordView(
     columns=[
         Column("CHECK", lambda each: each.check),
@@ -109,6 +110,8 @@ def _of_machine(config: Path | None) -> Iterator[UpgradeFinding]:
 
 
 async def cluster_findings(client: "Client") -> list[UpgradeFinding]:
+    from diegod.cli.upgrade.cross_domain_calls import cross_domain_calls
+    from diegod.models.validation.admission import problems
     from diegod.raftbbs.store.counters import CLUSTER_FORMAT
     from diegod.raftbbs.store.migration import readable_formats
 
@@ -119,10 +122,18 @@ async def cluster_findings(client: "Client") -> list[UpgradeFinding]:
     ]
     cells = [each.cell.cell_id for each in await client.cells.list()]
     lrps = [(await client.lrps.get(e.process_guid)).desired_lrp for e in await client.lrps.list()]
+    schedules = [
+        (await client.schedules.get(e.name)).definition for e in await client.schedules.list()
+    ]
+    stored: list[tuple[str, _Stored]] = [
+        *((f"lrp {each.process_guid}", each.definition) for each in lrps),
+        *((f"schedule {each.name}", each) for each in schedules),
+    ]
     return [
         *findings.of_members(members, own),
         *findings.of_cluster(status, own),
-        *findings.of_definitions(await _wrong(client, lrps)),
+        *findings.of_definitions((what, told) for what, e in stored if (told := problems(e))),
+        *cross_domain_calls(((what, w) for what, e in stored for w in _workloads(e)), lrps),
         *findings.of_unsaved_data(await find_unsaved_data(client, lrps)),
         *findings.order(members, status.leader_id, cells, own),
     ]
@@ -139,16 +150,7 @@ async def _version_of(client: "Client", address: str) -> Any:
         return None
 
 
-async def _wrong(
-    client: "Client", lrps: Sequence[DesiredLrp]
-) -> list[tuple[str, Sequence[Problem]]]:
-    """Find the stored definitions that this version would reject."""
-    from diegod.models.validation.admission import problems
-
-    found: list[tuple[str, Sequence[Problem]]] = []
-    for lrp in lrps:
-        found.append((f"lrp {lrp.process_guid}", problems(lrp.definition)))
-    for schedule in await client.schedules.list():
-        whole = await client.schedules.get(schedule.name)
-        found.append((f"schedule {schedule.name}", problems(whole.definition)))
-    return [(what, told) for what, told in found if told]
+def _workloads(definition: _Stored) -> Sequence[LrpDefinition | TaskDefinition]:
+    if isinstance(definition, LrpDefinition):
+        return [definition]
+    return [definition.task, *(step.task for step in definition.steps)]
