@@ -33,6 +33,10 @@ class Caller(ABC):
         """The start of a suggested command: `diegod`, with the option that selects the cluster."""
         return "diegod"
 
+    def shown_command(self, command: str) -> str:
+        """Return an app's command for a message. It can contain a password."""
+        return command
+
     @abstractmethod
     def report(self, event: DeployEvent) -> None:
         """Receive an event, on the thread of the event loop."""

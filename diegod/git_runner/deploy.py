@@ -51,6 +51,10 @@ class _LoggingCaller(Caller):
                 self._last_note = event.text
                 sys.stdout.write(f"       {one_line(event.text)}\n")
 
+    def shown_command(self, command: str) -> str:
+        """Readers see a deployment's log."""
+        return command and "(hidden)"
+
     def client(self) -> AbstractAsyncContextManager[Client]:
         return nullcontext(self._client)
 

@@ -212,6 +212,7 @@ class LogOwner(_message.Message):
     NAME_FIELD_NUMBER: _builtins.int
     APP_FIELD_NUMBER: _builtins.int
     SERVICE_FIELD_NUMBER: _builtins.int
+    IS_DATABASE_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
     process_guid: _builtins.str
     index: _builtins.int
@@ -220,6 +221,8 @@ class LogOwner(_message.Message):
     app: _builtins.str
     service: _builtins.str
     """Its name in its Compose project"""
+    is_database: _builtins.bool
+    """It is a database's server or task, whose output the role `reader` cannot see"""
     def __init__(
         self,
         *,
@@ -229,10 +232,11 @@ class LogOwner(_message.Message):
         name: _builtins.str = ...,
         app: _builtins.str = ...,
         service: _builtins.str = ...,
+        is_database: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "domain", b"domain", "index", b"index", "name", b"name", "process_guid", b"process_guid", "service", b"service"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "domain", b"domain", "index", b"index", "is_database", b"is_database", "name", b"name", "process_guid", b"process_guid", "service", b"service"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

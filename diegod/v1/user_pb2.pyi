@@ -31,7 +31,7 @@ class User(_message.Message):
     class _RoleEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[User._Role.ValueType], _builtins.type):
         DESCRIPTOR: _descriptor.EnumDescriptor
         READER: User._Role.ValueType  # 0
-        """Can read, but cannot see the values of environment variables and headers"""
+        """Can read, but cannot see values that can be passwords, or a database's log"""
         OPERATOR: User._Role.ValueType  # 1
         """Can also run and change workloads"""
         ADMIN: User._Role.ValueType  # 2
@@ -39,7 +39,7 @@ class User(_message.Message):
 
     class Role(_Role, metaclass=_RoleEnumTypeWrapper): ...
     READER: User.Role.ValueType  # 0
-    """Can read, but cannot see the values of environment variables and headers"""
+    """Can read, but cannot see values that can be passwords, or a database's log"""
     OPERATOR: User.Role.ValueType  # 1
     """Can also run and change workloads"""
     ADMIN: User.Role.ValueType  # 2

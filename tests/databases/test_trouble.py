@@ -134,6 +134,12 @@ class TestPostgres:
 
             cluster.dev.terminal.shell(line.partition("To terminate it: ")[2]).succeeded()
             assert push.wait(WITHIN_S) == 0
+        assert db.attempt("shell", "shop", "--", "-c", f"select '{PRIVATE}'::int").status
+        until("the log has it", lambda: PRIVATE in cluster.run("logs", "shop").shown, WITHIN_S)
+        log = reader.run("logs", "shop").succeeded().shown
+        assert (PRIVATE in log, log.count("operator role")) == (False, 1)
+        for command in ("app show web", "app ls", "app releases web", "app manifest web", "status"):
+            assert "alter table" not in reader.run(*command.split()).succeeded().shown
         cluster.run("user", "rm", "rita")
         cluster.run("app", "rm", "web")
 

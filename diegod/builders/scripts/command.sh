@@ -26,7 +26,8 @@ run_build_command() (
             ;;
         esac
     done
-    printf -- '-----> Running %s\n' "$DIEGOD_BUILD_COMMAND"
+    # The command can contain a password, and readers see this log.
+    echo "-----> Running build.command"
     status=0
     "$(command -v bash || echo sh)" -ec "$DIEGOD_BUILD_COMMAND" </dev/null || status=$?
     if [ "$status" = 127 ]; then

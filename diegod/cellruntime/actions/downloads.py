@@ -116,6 +116,7 @@ class DownloadCache:
         self, download: DownloadAction, kept: Path, given_up: Event, refusal: Refusal
     ) -> None:
         url = getattr(download, "from")
+        shown = url.partition("?")[0]  # a signed URL's query is its password
         known = _version(kept) if kept.exists() else _Version("")
         condition = known.condition() if known.url == url and not download.checksum_value else {}
         private = [each.header for each in download.secret_headers]
@@ -126,16 +127,15 @@ class DownloadCache:
                 if response.status == _NOT_MODIFIED and condition:
                     return
                 if not is_success(response):
-                    why = f"{url}: HTTP {response.status} {response.reason}".rstrip()
+                    why = f"{shown}: HTTP {response.status} {response.reason}".rstrip()
                     raise DownloadError(why, is_transient=is_transient(response))
                 self._receive(response.read, response.length, new, given_up)
                 etag, modified = response.getheader("ETag"), response.getheader("Last-Modified")
                 version = _Version(url, etag or "", modified or "")
             if download.checksum_value and not _checksum_matches(new, download):
                 algorithm = download.checksum_algorithm
-                raise DownloadError(
-                    f"{url}: checksum mismatch: the file's {algorithm} is {_digest(new, algorithm)}"
-                )
+                found = f"the file's {algorithm} is {_digest(new, algorithm)}"
+                raise DownloadError(f"{shown}: checksum mismatch: {found}")
             # After a crash, the old ETag must not validate the new file.
             kept.with_suffix(".json").unlink(missing_ok=True)
             new.replace(kept)

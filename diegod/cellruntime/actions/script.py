@@ -194,5 +194,6 @@ def _words(*words: str) -> str:
 
 
 def _name(action: Action) -> str:
-    text = text_of(action)
+    """Arguments can be passwords, and readers see the container's log."""
+    text = text_of(action, has_arguments=False) or "the image's command"
     return text if len(text) <= _NAME_CHARS_MAX else text[: _NAME_CHARS_MAX - 1] + "…"

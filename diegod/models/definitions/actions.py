@@ -83,15 +83,15 @@ def disk_mb(definition: TaskDefinition | LrpDefinition) -> int:
     return definition.disk_mb + sum(each.disk_mb for each in sidecars(definition))
 
 
-def text_of(action: Action) -> str:
+def text_of(action: Action, *, has_arguments: bool = True) -> str:
     """Format an action tree as one line in shell syntax, for display."""
     kind = kind_of(action)
     if kind == "run":
-        return " ".join([action.run.path, *action.run.args])
+        return " ".join([action.run.path, *(action.run.args if has_arguments else ())])
     if kind == "download":
-        return f"download {getattr(action.download, 'from')}"
+        return f"download {getattr(action.download, 'from')}" if has_arguments else "download"
     if kind == "upload":
         return f"upload {getattr(action.upload, 'from')}"
     separator = "; " if kind == "serial" else " & "
-    texts = [text_of(child) for _, child in child_actions(action)]
+    texts = [text_of(child, has_arguments=has_arguments) for _, child in child_actions(action)]
     return separator.join(f"({text})" if " & " in text else text for text in texts)

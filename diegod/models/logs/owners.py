@@ -1,5 +1,6 @@
 """Describes the workload that a log belongs to."""
 
+from diegod.models.databases.servers import tools_version
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
@@ -18,4 +19,5 @@ def log_owner(workload: LrpDefinition | TaskDefinition | DesiredLrp, index: int 
         name=name_of(workload),
         app=workload.app,
         service=definition.metric_tags.get(COMPOSE_SERVICE_TAG, ""),
+        is_database=tools_version(definition) > 0,
     )

@@ -4,15 +4,20 @@ import asyncio
 from collections.abc import AsyncIterator
 
 from diegod.models.errors import DomainError, Reason
+from diegod.models.logs.owners import log_owner
 from diegod.models.timestamps import nanoseconds
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.api.relays.container_location import locate_container
+from diegod.raftbbs.api.relays.reader_logs import ReaderLog
+from diegod.raftbbs.core.databases.lookup import stored_database
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.rpc.methods.workloads import LogApi
-from diegod.security.identity import Principal
-from diegod.v1.record_pb2 import Cell
+from diegod.security.identity import Principal, Role
+from diegod.v1.definition_pb2 import TaskDefinition
+from diegod.v1.record_pb2 import Cell, DesiredLrp
 from diegod.v1.stream_pb2 import ListLogsReply, ListLogsRequest, ReadLogsReply, ReadLogsRequest
+from diegod.v1.user_pb2 import User
 
 READ = "diegod.v1.LogService/Read"
 LIST = "diegod.v1.LogService/List"
@@ -40,8 +45,39 @@ class LogRelay:
             # A cell truncates long guids, so only the attempt distinguishes two such tasks.
             task = state.task(request.task_guid)
             request.attempt = task.attempt if task is not None else 0
+        reader_log = None
+        if self._is_reader(caller):
+            reader_log = ReaderLog(hides_output=await self._may_be_database(cell, request))
         async for reply in self._dialer.stream(cell.address, LogApi.READ, request, None):
-            yield reply
+            yield reader_log.shown(reply) if reader_log else reply
+
+    def _is_reader(self, caller: Principal) -> bool:
+        with self._handle.state() as state:
+            user = state.user(caller.id) if caller.role is Role.USER else None
+        return user is not None and user.role == User.READER
+
+    async def _may_be_database(self, cell: Cell, request: ReadLogsRequest) -> bool:
+        """Whether the log is a database's, or its owner is unknown.
+
+        The request's own names prove nothing, so the cell identifies a former instance.
+        """
+        with self._handle.state() as state:
+            if request.task_guid:
+                stored = state.task_definition(request.task_guid) or b""
+                return log_owner(TaskDefinition.FromString(stored)).is_database
+            row = state.actual_lrp(request.instance_guid)
+            lrp = state.desired_lrp(row.process_guid if row else request.former_process_guid)
+        if row and lrp:
+            owners = [log_owner(lrp)]
+        else:
+            domain = request.listed_domain or (row or lrp or DesiredLrp()).domain
+            listing = ListLogsRequest(domain=domain, instance_guid=request.instance_guid)
+            owners = [log.owner for reply in await self._query(cell, listing) for log in reply.logs]
+        with self._handle.state() as state:
+            return not owners or any(
+                each.is_database or stored_database(state, each.domain, each.name)
+                for each in owners
+            )
 
     async def list_logs(
         self, request: ListLogsRequest, caller: Principal

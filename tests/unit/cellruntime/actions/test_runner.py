@@ -110,7 +110,7 @@ def test_codependent_actions_all_stop_when_one_exits(stage: Stage) -> None:
     status, lines = stage.run({"codependent": {"actions": actions}})
     assert status == 1
     assert lines == [
-        "diegod: sh -c sleep 0.2 exited with status 0: stopping the other actions",
+        "diegod: sh exited with status 0: stopping the other actions",
         "asked",
     ]
 
@@ -124,7 +124,7 @@ def test_a_timeout_stops_a_slow_action_and_its_children(stage: Stage) -> None:
     )
     assert time.monotonic() - started < 10
     assert (status, lines[-1]) == (0, "on")
-    assert lines[0] == f"diegod: sh -c {deaf} timed out after 0.3 s: stopping it"
+    assert lines[0] == "diegod: sh timed out after 0.3 s: stopping it"
     assert "failed with status 124: ignored" in lines[1]
     found = subprocess.run(["pgrep", "-f", "sleep 61.5"], capture_output=True, check=False)
     assert found.stdout == b""
