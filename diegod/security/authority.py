@@ -34,7 +34,7 @@ from diegod.security.files import (
 )
 from diegod.security.hosts import MEMBER_NAME
 from diegod.security.identity import SERVER_ROLES, Role, check_cluster
-from diegod.security.request import PublicKey, Request, new_request, parse_request, private_pem
+from diegod.security.request import PublicKey, Request, key_file_content, new_request, parse_request
 
 AUTHORITY_DAYS = 3650
 CERTIFICATE_DAYS = 365
@@ -90,7 +90,7 @@ def create_authority(cluster: str, directory: Path, now: float) -> Authority:
     certificate_file, key_file = directory / CA_CERTIFICATE, directory / CA_KEY
     require_absent([certificate_file, key_file])
     authority = new_authority(cluster, now)
-    write_new(key_file, private_pem(authority.key), SECRET)
+    write_new(key_file, key_file_content(authority.key), SECRET)
     write_new(certificate_file, authority.certificate_pem, PUBLIC)
     return authority
 

@@ -14,6 +14,8 @@ from diegod.world.atomic_files import write_atomically
 
 CA_CERTIFICATE = "ca.crt"
 CA_KEY = "ca.key"
+#: A line after each private key, by which a push recognizes the file. PEM parsers ignore it.
+KEY_MARK = b"# This key gives access to a diegod cluster."
 
 _BYTE_ORDER_MARKS = (
     (codecs.BOM_UTF8, "utf-8-sig"),

@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from diegod.security.certificate import alternative_names
 from diegod.security.errors import SecurityError
-from diegod.security.files import PUBLIC, SECRET, require_absent, write_new
+from diegod.security.files import KEY_MARK, PUBLIC, SECRET, require_absent, write_new
 from diegod.security.hosts import MEMBER_NAME, parse_host
 from diegod.security.identity import SERVER_ROLES, Principal, Role, parse_uri
 
@@ -64,7 +64,11 @@ def new_request(role: Role, principal_id: str, hosts: Sequence[str]) -> tuple[by
         .add_extension(x509.SubjectAlternativeName([uri, *names]), critical=True)
         .sign(key, SHA256())
     )
-    return private_pem(key), csr.public_bytes(Encoding.PEM)
+    return key_file_content(key), csr.public_bytes(Encoding.PEM)
+
+
+def key_file_content(key: ec.EllipticCurvePrivateKey) -> bytes:
+    return private_pem(key) + KEY_MARK + b"\n"
 
 
 def private_pem(key: ec.EllipticCurvePrivateKey) -> bytes:

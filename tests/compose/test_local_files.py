@@ -80,6 +80,7 @@ def test_read_only_files_arrive_on_both_cells_and_roll_back(dev: Dev, tmp_path: 
     site = tmp_path / "site"
     files = {f"html/p{number}": "old" for number in range(200)}
     written(site, {**files, "html/run": "#!/bin/sh\necho ran", "dump": os.urandom(3_000_000)})
+    written(site, {"html/snapshot": "diegod backup 1\n"})  # it is omitted
     (site / "html/run").chmod(0o755)
     (site / "html/link").symlink_to("/data/of-image")
     os.chown(site / "dump", 999, 999)

@@ -14,11 +14,17 @@ def statuses(cluster, app, *paths):
     return [cluster.request(app, path).status for path in paths]
 
 
-def test_a_plain_site_omits_them(cluster):
+def test_a_plain_site_omits_them_and_secrets(cluster):
     files = {"index.html": "page", "notes/a b.txt": "private", "a.md": "page", "b.txt": "page"}
     directory = cluster.write("hiding", {**files, ".dockerignore": "notes\n*.md"})
     (directory / "link").symlink_to("notes")
-    cluster.push("hiding")
+    cluster.write("hiding", {"live.env": "A=1", "flag": "B=2", "old.txt": "PGDMP"})
+    cluster.run("bbs", "snapshot", "save", str(directory / "state.txt"))
+    ca = str(cluster.dev.directory / "ca")
+    cluster.run("ca", "issue", "user", "ann", "--dir", ca, "--out", str(directory))
+    cluster.push("hiding", "--env-file", str(directory / "flag"))
+    secrets = ("/live.env", "/flag", "/old.txt", "/state.txt", "/user.key")
+    assert {*statuses(cluster, "hiding", *secrets)} == {404}
     paths = ("/b.txt", "/a.md", "/notes/a%20b.txt", "/link/a%20b.txt")
     assert statuses(cluster, "hiding", *paths) == [200, 404, 404, 404]
 
@@ -41,7 +47,7 @@ def test_a_site_is_built_from_them_and_omits_their_copies(cluster):
     directory = cluster.write("built", files)
     git(directory, "init")
     git(directory, "add", ".")
-    assert "lists its source: admin/index.html" in cluster.push("built")
+    assert "or in .dockerignore: admin/index.html" in cluster.push("built")
     assert cluster.request("built").body == b"BUILT"
     assert statuses(cluster, "built", "/logo", "/admin/", "/removed") == [200, 404, 404]
 
@@ -55,6 +61,7 @@ def test_apache_applies_and_php_includes_them(cluster, member):
         "index.php": "<?php require 'tools/text.php';",
         "tools/text.php": "included",
         "a b.txt": "private",
+        "latest": "PGDMP",
         "closed/.htaccess": "Require all denied",
         "closed/index.html": "private",
         "manifest.yml": manifest("apache", build={"context": ".." if member else "."}),
@@ -65,12 +72,24 @@ def test_apache_applies_and_php_includes_them(cluster, member):
     cluster.run("push", str(directory / member))
     assert cluster.request("apache").body == b"included"
     paths = ("/closed/", "/a%20b.txt", "/tools/text.php", "/tools/text.php/a", "//tools/./text.php")
-    assert statuses(cluster, "apache", *paths) == [403] * len(paths)
+    assert {*statuses(cluster, "apache", "/latest", *paths)} == {403}
 
 
 def test_the_image_of_a_server_omits_those_of_its_public_directory(cluster):
     files = {"Procfile": "web: sh -c 'cp page static/; exec python -m http.server -d static $PORT'"}
     files |= {"requirements.txt": "", "page": "", "static/a": "", "static/b": ""}
-    cluster.write("serving", {**files, ".dockerignore": "page\nstatic/b"})
+    directory = cluster.write("serving", {**files, ".dockerignore": "page\nstatic/b"})
+    git(directory, "init")
+    git(directory, "add", ".")
     cluster.push("serving")
     assert statuses(cluster, "serving", "/page", "/a", "/b") == [200, 200, 404]
+
+
+def test_without_a_repository_the_image_has_only_what_the_build_has_written(cluster):
+    files = {"Procfile": "web: python -m http.server $PORT", "requirements.txt": ""}
+    files |= {"notes/todo": "", "src/page": "", "static/a.env": "A=1"}
+    files["manifest.yml"] = manifest("unpacked", build={"command": "cp src/page ."})
+    cluster.write("unpacked", {**files, ".dockerignore": "notes\nsrc\npage"})
+    cluster.push("unpacked")
+    paths = ("/page", "/notes/todo", "/src/page", "/static/a.env", "/.diegod-build-only")
+    assert statuses(cluster, "unpacked", *paths) == [200, 404, 404, 404, 404]

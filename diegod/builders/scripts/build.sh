@@ -64,7 +64,7 @@ if [ -n "$packages" ]; then
 fi
 [ -z "$tools" ] || sh "$scripts/tools.sh"
 copy_tree /diegod/source "$top"
-rm -f "$top/${hidden_list##*/}"
+rm -f "$top/${hidden_list##*/}" "$top/${build_only_list##*/}"
 chown 0:0 "$top"
 if [ -n "$member" ]; then
     rm -rf /app
@@ -82,6 +82,7 @@ fi
 # Many frameworks serve these directories. Apache needs .htaccess and included code.
 if [ -f "$hidden_list" ]; then
     unchanged_hidden -newer | LC_ALL=C grep -aE '/(public|static)/' | LC_ALL=C grep -aEv '/\.[^/]*$|\.php$' | for_lines rm -f
+    unchanged_hidden -newer "$build_only_list" | for_lines rm -f
 fi
 output=/app/$output_directory target=$DIEGOD_IMAGE_ROOT/app
 if [ -n "$member" ] && [ "$output_directory" = . ]; then

@@ -1,12 +1,15 @@
-# Functions for the uploaded files that .dockerignore lists. A build gets them, but no site serves them.
+# Functions for the uploaded files that no site serves: those that .dockerignore lists, env files,
+# private keys and dumps. A build gets them.
 hidden_list=/diegod/source/.diegod-hidden
+# shellcheck disable=SC2034  # build.sh removes these from the image
+build_only_list=/diegod/source/.diegod-build-only
 
-# unchanged_hidden TEST: prints the absolute paths of those that the build has not written or
+# unchanged_hidden TEST [LIST]: prints the absolute paths of those that the build has not written or
 # removed. TEST is -newer or -cnewer.
 unchanged_hidden() {
-    [ -f "$hidden_list" ] || return 0
+    [ -f "${2:-$hidden_list}" ] || return 0
     # shellcheck disable=SC2016  # the inner shell expands these
-    sed "s|^\.|$DIEGOD_TOP|" "$hidden_list" |
+    sed "s|^\.|$DIEGOD_TOP|" "${2:-$hidden_list}" |
         for_lines sh -c 'find "$@" -prune ! -type d ! "$0" "$DIEGOD_STARTED" -print 2>/dev/null; true' "$1"
 }
 

@@ -39,7 +39,7 @@ mkdir -p "$site/public" "$site/hashed" "$site/bin"
   comm -23 "$lists/all" "$lists/hashed" >"$lists/public"
   if [ -f "$hidden_list" ] && [ -n "${source_directory:-}" ]; then
     copies_of_hidden <"$lists/public" >"$lists/copies"
-    sed 's|^\./|Not published, because .dockerignore lists its source: |' "$lists/copies"
+    sed 's|^\./|Not published, because its source is private or in .dockerignore: |' "$lists/copies"
     comm -23 "$lists/public" "$lists/copies" >"$lists/rest"
     mv "$lists/rest" "$lists/public"
   fi

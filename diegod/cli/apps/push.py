@@ -1,6 +1,7 @@
 """`diegod push`: builds a source directory on the cluster and deploys the result."""
 
 import asyncio
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Annotated
@@ -110,7 +111,11 @@ async def push(
         allow_5xx=allow_5xx,
         grant=grant_answer(grant),
     )
-    targets = push_targets(session, directory or Path(), name, manifest_flags.options())
+    private = (*(config_flags.variables.env_file or ()), *(manifest_flags.vars_file or ()))
+    targets = [
+        replace(each, private_files=(*each.private_files, *private))
+        for each in push_targets(session, directory or Path(), name, manifest_flags.options())
+    ]
     if len(targets) > 1 and config_flags.web.route:
         raise CliError("--route applies to one application. Select it with --name", USAGE)
     if len(targets) > 1 and config_flags.volume:

@@ -13,6 +13,7 @@ from diegod.cli.record.recovery_files import (
     require_writable,
     write_recovery,
 )
+from diegod.cli.record.secret_paths import default_directory
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 
@@ -30,7 +31,8 @@ async def setup(
         typer.Option(
             "--recovery-file",
             metavar="FILE",
-            help="Recovery file to write, or - for standard output (default: CLUSTER.recovery).",
+            help="Recovery file to write, or - for standard output (default: CLUSTER.recovery, "
+            "but never in a source directory).",
         ),
     ] = None,
 ) -> None:
@@ -49,7 +51,7 @@ async def setup(
     """
     destination = flags.destination(repository, session.environ)
     async with session.client() as client:
-        path = recovery_file or _unused_path((await client.version()).cluster_name)
+        path = recovery_file or _unused_path(session, (await client.version()).cluster_name)
         require_writable(path)
         await print_progress(session, client.backups.set_up(destination, "diegod backup setup"))
         backups = (await client.status()).backups
@@ -125,9 +127,9 @@ async def _save_recovery(session: Session, client: "Client", path: Path, cause: 
     session.say(f"wrote the recovery file {name}. Store it in a safe place outside the cluster")
 
 
-def _unused_path(cluster: str) -> Path:
-    path, number = Path(f"{cluster}.recovery"), 1
+def _unused_path(session: Session, cluster: str) -> Path:
+    path, number = default_directory(session.environ) / f"{cluster}.recovery", 1
     while path.exists():
         number += 1
-        path = Path(f"{cluster}-{number}.recovery")
+        path = path.with_name(f"{cluster}-{number}.recovery")
     return path

@@ -13,6 +13,7 @@ import typer
 from diegod.cli.debug.bundle import DebugBundle
 from diegod.cli.debug.cluster_files import collect_cluster, collect_dev_logs, collect_version
 from diegod.cli.debug.machine_files import collect_machine
+from diegod.cli.record.secret_paths import default_directory
 from diegod.cli.remote.inventory import ClusterMachine, machines_of
 from diegod.cli.remote.shell import MachineShell
 from diegod.cli.remote.ssh_flags import SshFlags, local_node
@@ -34,7 +35,9 @@ async def bundle(
     file: Annotated[
         Path | None,
         typer.Argument(
-            metavar="[FILE]", help="Archive to create (default: diegod-debug-TIME.tar.gz)."
+            metavar="[FILE]",
+            help="Archive to create (default: diegod-debug-TIME.tar.gz, but never in a source "
+            "directory).",
         ),
     ] = None,
     all_machines: Annotated[
@@ -60,7 +63,7 @@ async def bundle(
     named = ssh.named_machines()
     now = session.clock.wall()
     name = f"diegod-debug-{datetime.fromtimestamp(now, UTC):%Y%m%d-%H%M%S}"
-    file = file or Path(f"{name}.tar.gz")
+    file = file or default_directory(session.environ) / f"{name}.tar.gz"
     contents = DebugBundle()
     with _new_private_file(file) as target:
         await collect_version(contents, session)

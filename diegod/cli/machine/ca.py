@@ -11,6 +11,7 @@ import typer
 
 from diegod.cli.machine.ca_steps import rotation_step
 from diegod.cli.machine.renew import local_issuer
+from diegod.cli.record.secret_paths import default_directory, outside_source
 from diegod.cli.remote.ssh_flags import SshFlags
 from diegod.cli.terminal.asking import YesOption
 from diegod.cli.terminal.durations import duration_option
@@ -86,12 +87,20 @@ _FILE_VIEW: RecordView[Row] = RecordView(
 def init(
     session: Session,
     cluster: Annotated[str, typer.Option("--cluster", metavar="NAME", help="Cluster name.")],
-    directory: DirOption = Path("ca"),
+    directory: Annotated[
+        Path | None,
+        typer.Option(
+            "--dir",
+            metavar="DIR",
+            help="Output directory (default: ca). It is required in a source directory.",
+        ),
+    ] = None,
 ) -> None:
     """Create an offline CA for a new cluster.
 
     Writes ca.crt, which every machine and user needs, and ca.key, which must stay secret.
     """
+    directory = directory or outside_source(Path("ca"), session.environ)
     authority = create_authority(cluster, directory, session.clock.wall())
     row = {"cluster": cluster, "file": str(directory / "ca.crt"), "sha256": authority.sha256}
     session.say(f"created the CA of cluster {cluster} in {directory}. Keep ca.key offline")
@@ -111,14 +120,21 @@ def csr(
     id_: Annotated[str, typer.Option("--id", metavar="ID", help="Node ID or user name.")],
     host: HostOption = None,
     directory: Annotated[
-        Path, typer.Option("--dir", metavar="DIR", help="Output directory.")
-    ] = Path("."),
+        Path | None,
+        typer.Option(
+            "--dir",
+            metavar="DIR",
+            help="Output directory (default: the current one). It is required in a source "
+            "directory.",
+        ),
+    ] = None,
 ) -> None:
     """Create a key and a certificate signing request (CSR).
 
     Writes one key and one request for each role.
     """
     roles = [parse_role(each) for each in role]
+    directory = directory or outside_source(Path(), session.environ)
     rows = [_row(request_certificate(each, id_, host or [], directory)) for each in roles]
     session.say("sign the requests on the machine that has the CA: diegod ca sign --dir CA FILE…")
     print_rows(session, _FILE_VIEW, rows)
@@ -156,7 +172,12 @@ async def issue(
     host: HostOption = None,
     directory: DirOption = Path("ca"),
     out: Annotated[
-        Path | None, typer.Option("--out", metavar="DIR", help="Output directory (default: ./ID).")
+        Path | None,
+        typer.Option(
+            "--out",
+            metavar="DIR",
+            help="Output directory (default: ./ID, but never in a source directory).",
+        ),
     ] = None,
     days: DaysOption = CERTIFICATE_DAYS,
     config: Annotated[
@@ -178,7 +199,7 @@ async def issue(
         # Write a key and a certificate to the directory alice
         diegod ca issue user alice
     """
-    target, who = out or Path(id_), parse_role(role)
+    target, who = out or default_directory(session.environ) / id_, parse_role(role)
     if who is Role.USER and (config or not directory.exists()):
         cluster = await _issued_by_cluster(session, id_, target, config)
         certificate = target / "user.crt"

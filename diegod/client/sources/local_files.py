@@ -10,7 +10,7 @@ from diegod.world.text_files import optional_text
 
 _VERSION_CONTROL = frozenset({".git", ".hg", ".svn", ".jj", "_darcs"})
 _CLUTTER = frozenset({"__pycache__", ".DS_Store", ".mypy_cache", ".pytest_cache", ".ruff_cache"})
-_TEMPLATE_SUFFIXES = (".example", ".sample", ".template", ".dist", ".defaults", ".schema")
+TEMPLATE_SUFFIXES = (".example", ".sample", ".template", ".dist", ".defaults", ".schema")
 _PRIVATE_NAME = re.compile(
     r"(?i).*(secret|credential|password).*|\.?env\..*|id_(rsa|ecdsa|ed25519)"
     r"|\.(npmrc|netrc|pypirc|ssh|aws|kube|docker|terraform)|auth\.json|local_settings\.py|data|logs?"
@@ -74,7 +74,7 @@ def _has_local_variables(name: str, path: str) -> bool:
     if name == ".env.production":
         return not _is_public(Path(path))
     if name.startswith(".env."):
-        return not name.endswith(_TEMPLATE_SUFFIXES)
+        return not name.endswith(TEMPLATE_SUFFIXES)
     return name in (".env", ".envrc")
 
 

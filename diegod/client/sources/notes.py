@@ -12,6 +12,10 @@ class Topic(Enum):
         "`diegod app env`."
     )
     PRIVATE = "Not uploaded, because a manifest and its variables can contain passwords: {}."
+    OWN_FILE = (
+        "Not uploaded, because it is a key, a backup or another private file of diegod: {}. Move "
+        "it out of this directory. If the app needs it, use a secret."
+    )
     DEPENDENCIES = "Not uploaded, because the build installs the dependencies: {}."
     GIT_IGNORED = (
         "Not uploaded, because git ignores it: {}. To upload a path, add !PATH to .cfignore."
@@ -26,6 +30,10 @@ class Topic(Enum):
     HIDDEN = (
         "Uploaded although .dockerignore lists it, because no Dockerfile is used: {}. No site "
         "serves these files. To omit a path, add it to .cfignore."
+    )
+    BUILD_ONLY = (
+        "Uploaded only for the build, because .dockerignore lists it: {}. If the app needs a path "
+        "when it runs, add !PATH to .dockerignore."
     )
     CRLF_SCRIPT = (
         "Linux cannot execute a script with Windows line endings (CRLF): {}. If the app runs it "

@@ -23,8 +23,8 @@ from diegod.client.sources.boundaries import cut_offsets
 from diegod.client.sources.tree import SourceError, SourceTree
 from diegod.models.definitions import file_layers
 
-#: builders/scripts/hidden.sh reads this file.
-_HIDDEN_LIST = ".diegod-hidden"
+#: builders/scripts/hidden.sh reads these files.
+_HIDDEN_LIST, _BUILD_ONLY_LIST = ".diegod-hidden", ".diegod-build-only"
 
 
 def pack_source(tree: SourceTree, domain: str) -> FileLayer:
@@ -33,9 +33,9 @@ def pack_source(tree: SourceTree, domain: str) -> FileLayer:
     Raises SourceError. The upload raises PackingError if a file has changed since.
     """
     entries = [*tree.entries]
-    if listed := "".join(f"./{x}\n" for x in tree.hidden).encode("utf-8", "surrogateescape"):
-        mode = stat.S_IFREG | 0o644
-        entries.append(LayerEntry(_HIDDEN_LIST, mode, size=len(listed), content=listed))
+    for name, paths in ((_HIDDEN_LIST, tree.hidden), (_BUILD_ONLY_LIST, tree.build_only)):
+        if listed := "".join(f"./{x}\n" for x in paths).encode("utf-8", "surrogateescape"):
+            entries.append(LayerEntry(name, stat.S_IFREG | 0o644, size=len(listed), content=listed))
     try:
         archive = _Archive(entries, domain)
         offsets = (0, *cut_offsets(entries), archive.size)

@@ -17,6 +17,7 @@ from diegod.client.sources import checkout, size_report
 from diegod.client.sources.git_rules import portable_name
 from diegod.client.sources.ignore_files import CFIGNORE, DOCKERIGNORE
 from diegod.client.sources.notes import Notes, Topic, printable
+from diegod.client.sources.secret_files import START_BYTES, is_own_secret, is_private_data
 from diegod.client.sources.selection import IgnoreScope, SourceSelection
 from diegod.client.sources.tree import SourceError, SourceTree, is_java_archive
 from diegod.models import limits
@@ -25,7 +26,6 @@ from diegod.models.definitions.file_layers import ROOT
 DOCKERFILE = "Dockerfile"
 _HAS_MODES = os.name != "nt"
 _DIRECTORY_MODE = stat.S_IFDIR | 0o755
-_START_BYTES = 1024
 _LINK_TARGET = re.compile(rb"[^\0\n]{1,1023}")
 _JUNCTION_TAG = 0xA0000003  # a Windows link to a directory
 
@@ -67,6 +67,8 @@ class _Scan:
         self._submodules = checkout.declared_submodules(top)
         self._omitted: list[str] = []
         self._hidden: list[str] = []
+        self._build_only: list[str] = []
+        self._private_data: list[str] = []
         self._selection = SourceSelection(top, dockerfile, self._notes)
         has_dockerignore = dockerfile and os.path.exists(top / DOCKERIGNORE)
         self._ignore_file = DOCKERIGNORE if has_dockerignore else CFIGNORE
@@ -86,7 +88,8 @@ class _Scan:
             if len(self._entries) > limits.SOURCE_FILES_MAX + 1:
                 raise self._too_large(size_report.too_many_files(self._entries))
         notes, problems = self._notes.sentences(), self._checkout_problems.sentences()
-        tree = SourceTree(self._top, self._entries, notes, problems, self._omitted, self._hidden)
+        lists = self._omitted, self._hidden, self._build_only, self._private_data
+        tree = SourceTree(self._top, self._entries, notes, problems, *lists)
         if tree.size > limits.SOURCE_MIB_MAX << 20:
             raise self._too_large(size_report.too_many_bytes(self._entries))
         return tree
@@ -131,7 +134,12 @@ class _Scan:
         if is_link:
             entry = LayerEntry(path, stat.S_IFLNK | 0o777, source=self._target(path, local_path))
         elif stat.S_ISREG(found.st_mode):
-            entry = self._file_entry(path, local_path, found, outer)
+            # An unreadable file is reported here, before the upload starts.
+            with open(local_path, "rb", buffering=0) as file:
+                start = file.read(START_BYTES)
+            if not self._admit(path, local_path, start, scope):
+                return []
+            entry = self._file_entry(path, local_path, found, start, outer)
         else:
             self._notes.add(Topic.SPECIAL_FILE, path)
             return []
@@ -139,7 +147,22 @@ class _Scan:
         self._entries.append(entry)
         if scope.is_hidden:
             self._hidden.append(path)
+        if scope.is_build_only:
+            self._build_only.append(path)
         return []
+
+    def _admit(self, path: str, local_path: str, start: bytes, scope: IgnoreScope) -> bool:
+        """Classify a file by its content, and return whether it is uploaded."""
+        name = posixpath.basename(path)
+        if is_own_secret(local_path, start):
+            self._notes.add(Topic.OWN_FILE, path)
+            return False
+        if is_private_data(name, start) and not scope.is_named(name):
+            if scope.is_build_only:
+                self._notes.add(Topic.DOCKER_IGNORED, path)
+                return False
+            self._private_data.append(path)
+        return True
 
     def _check_submodule(self, path: str, local_path: str, outer: IgnoreScope) -> None:
         mode = outer.git.tracked_mode(posixpath.basename(path)) if outer.git else 0
@@ -148,15 +171,11 @@ class _Scan:
             self._checkout_problems.add(Topic.EMPTY_SUBMODULE, path)
 
     def _file_entry(
-        self, path: str, local_path: str, found: os.stat_result, outer: IgnoreScope
+        self, path: str, local_path: str, found: os.stat_result, start: bytes, outer: IgnoreScope
     ) -> LayerEntry:
-        """Open the file, so that an unreadable one is reported before the upload starts."""
         is_executable = bool(found.st_mode & stat.S_IXUSR)
-        with open(local_path, "rb", buffering=0) as file:
-            is_inspected = is_executable or not _HAS_MODES or path.endswith(".sh")
-            may_be_pointer = found.st_size in checkout.LFS_POINTER_SIZES
-            start = file.read(_START_BYTES) if is_inspected or may_be_pointer else b""
-        if checkout.is_lfs_pointer(start):
+        is_inspected = is_executable or not _HAS_MODES or path.endswith(".sh")
+        if found.st_size in checkout.LFS_POINTER_SIZES and checkout.is_lfs_pointer(start):
             self._checkout_problems.add(Topic.LFS_POINTER, path)
         is_script = is_inspected and start.startswith((b"#!/", b"#! /"))
         if not _HAS_MODES:

@@ -52,6 +52,15 @@ class IgnoreScope:
     is_excluded: bool = False  # a directory that is scanned only for entries that are included
     is_hidden: bool = False  # .dockerignore lists it, but a builder gets it
 
+    @property
+    def is_build_only(self) -> bool:
+        """Without a repository, nothing shows that a hidden entry belongs to the app."""
+        return self.is_hidden and not (self.git and self.git.repository.exists)
+
+    def is_named(self, name: str) -> bool:
+        """Whether a negated pattern selects the entry by its name."""
+        return any(rules.includes_by_name(name) for rules in self.top_level)
+
 
 class SourceSelection:
     def __init__(self, directory: Path, dockerfile: str, notes: Notes) -> None:
@@ -114,7 +123,8 @@ class SourceSelection:
             self._notes.add(Topic.DOCKER_IGNORED, path, is_directory)
             return False
         if not outer.is_hidden:
-            self._notes.add(Topic.HIDDEN, path, is_directory)
+            topic = Topic.HIDDEN if git.repository.exists else Topic.BUILD_ONLY
+            self._notes.add(topic, path, is_directory)
         return True
 
     def _is_required(self, scope: IgnoreScope, path: str) -> bool:
@@ -129,7 +139,7 @@ class SourceSelection:
         is_manifest = path in _MANIFESTS and not self._is_for_dockerfile
         if kind is None and not is_manifest:
             return False
-        is_named = any(rules.includes_by_name(name) for rules in scope.top_level) or (
+        is_named = scope.is_named(name) or (
             kind is LocalKind.DEPENDENCIES
             and any(name in c.glob.split("/") for c in self._copied.patterns)
         )

@@ -29,6 +29,8 @@ class SourceTree:
     checkout_problems: Sequence[str] = ()  # sentences about files that git has not downloaded
     omitted: Sequence[str] = ()  # paths that are not uploaded, without the contents of directories
     hidden: Collection[str] = ()  # uploaded files that .dockerignore lists. No site serves them
+    build_only: Collection[str] = ()  # those of them that git does not track. The image omits them
+    private_data: Sequence[str] = ()  # uploaded env files, private keys and dumps
 
     @property
     def size(self) -> int:

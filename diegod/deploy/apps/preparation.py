@@ -15,6 +15,7 @@ from diegod.client.sources import SourceError, SourceTree, scan_source
 from diegod.client.sources.scanning import DOCKERFILE
 from diegod.contracts.builder import BuildError, BuildPlan
 from diegod.deploy.apps.manifest_file import read_app_file
+from diegod.deploy.apps.private_data import hide_private_data
 from diegod.deploy.apps.source_identity import git_output
 from diegod.deploy.apps.source_notes import (
     app_json_notes,
@@ -146,7 +147,9 @@ def _from_source(
         kept = current.builder if current and not is_new_app and flags.build.builder != AUTO else ""
         choice = choose_builder(app, builder, previous=kept)
         builder, reason, plan = choice.name, choice.reason, choice.plan
-        notes += (*plan.notes, *omitted_hooks(source))
+        member = workspace.app if workspace else ""
+        uploaded, unserved = hide_private_data(uploaded, source.private_data, member, builder)
+        notes += (*unserved, *plan.notes, *omitted_hooks(source))
         if (directory / (steps.dockerfile or DOCKERFILE)).is_file():
             notes.append(f"The Dockerfile is not used, because the builder {builder} is selected.")
         if kept not in ("", builder):

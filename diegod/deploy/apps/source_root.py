@@ -106,8 +106,13 @@ def scan_workspace(
             for x in app.entries
         ),
     ]
-    hidden = [*outer.hidden, *(f"{workspace.app}/{each}" for each in app.hidden)]
-    return SourceTree(root, entries, [*outer.notes, *outer.checkout_problems], hidden=hidden)
+    return SourceTree(
+        root,
+        entries,
+        [*outer.notes, *outer.checkout_problems],
+        hidden=[*outer.hidden, *(f"{workspace.app}/{each}" for each in app.hidden)],
+        build_only=[*outer.build_only, *(f"{workspace.app}/{each}" for each in app.build_only)],
+    )
 
 
 def docker_context(directory: Path, steps: BuildSteps, dockerfile: str) -> Path:

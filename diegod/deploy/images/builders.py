@@ -7,9 +7,14 @@ import tempfile
 import tomllib
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
+from diegod.client.sources import SourceError
+from diegod.client.sources.docker_context import context_without_secrets
+from diegod.client.sources.ignore_files import DOCKERIGNORE
+from diegod.client.sources.notes import Topic, list_paths
 from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError
 from diegod.deploy.images.build_process import run_builder
@@ -97,11 +102,37 @@ async def build_image(
         )
     with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch:
         id_file = Path(scratch) / "id"
+        safe = partial(_without_secrets, caller, Path(scratch))
+        flags = [*extras.flags]
+        for number, (flag, value) in enumerate(flags):
+            if flag == "build-context":
+                name, _, source = value.partition("=")
+                flags[number] = flag, f"{name}={safe(source, [DOCKERIGNORE])}"
+        # Which further ignore file applies depends on the builder and its version.
+        others = Path(f"{file}{DOCKERIGNORE}"), Path(context, ".containerignore")
+        context = safe(context, [] if any(map(os.path.exists, others)) else [DOCKERIGNORE])
+        extras = replace(extras, flags=flags)
         command = build_command(
             builder, id_file, context, dockerfile, arguments, target=target, extras=extras
         )
         await run_builder(caller, command, [value for _, value in extras.secrets])
         return BuiltImage(builder, id_file.read_text().strip())
+
+
+def _without_secrets(
+    caller: Caller, scratch: Path, context: Path | str, ignore_files: Sequence[str]
+) -> Path | str:
+    """Return the context, or a copy in `scratch` if it contains diegod's own secrets."""
+    if not os.path.isdir(context):
+        return context
+    copy = Path(tempfile.mkdtemp(dir=scratch), "context")
+    try:
+        secrets = context_without_secrets(Path(context), ignore_files, copy)
+    except SourceError as error:
+        raise DeployError(Reason.INVALID_REQUEST, str(error)) from None
+    if secrets:
+        caller.note(f"note: {Topic.OWN_FILE.value.format(list_paths(secrets))}")
+    return copy if secrets else context
 
 
 def build_command(

@@ -170,7 +170,7 @@ def test_an_image_stays_cached_and_cannot_be_removed_while_in_use(dev, images) -
 
 DOCKERFILE = """\
 FROM scratch
-COPY busybox /bin/
+COPY * /bin/
 ARG WHO
 RUN ["/bin/busybox", "--install", "/bin"]
 ENV WHO=$WHO
@@ -204,9 +204,13 @@ def test_a_dockerfile_is_built_into_a_cluster_image(dev, tmp_path) -> None:
     folder.mkdir()
     (folder / "Dockerfile").write_text(DOCKERFILE)
     shutil.copy(str(shutil.which("busybox")), folder / "busybox")
+    dev.run("bbs", "snapshot", "save", str(folder / "state")).succeeded()
     user.run("image", "build", str(folder), "-t", "built:1", "--build-arg", "WHO=us").succeeded()
     dev.run("lrp", "run", "built", "--image", "built:1").succeeded()
     assert dev.run("lrp", "logs", "built").succeeded().out == "built for us\n"
+    dev.run(
+        "exec", "built", "--", "test", "-e", "/bin/Dockerfile", "-a", "!", "-e", "/bin/state"
+    ).succeeded()
     rm(dev, "built")
     dev.run("image", "forget", "built:1").succeeded()
     faulty = user.run("image", "build", str(folder), "-t", "built:1", "-f", "/nowhere")

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING
 
 from diegod.client import file_layers
 from diegod.client.file_layers import FileLayer, LayerEntry, LocalTree, PackingError
+from diegod.client.sources.notes import list_paths
+from diegod.client.sources.secret_files import is_own_secret_file
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.cluster_support import names_obstacle
 from diegod.deploy.compose.compatibility.earlier_cluster import add_earlier_mounts
@@ -187,7 +189,15 @@ def _scan(upload: Upload) -> LocalTree:
         return file_layers.scan_file(upload.source, FILE_NAME)
     if not upload.source.exists():
         return LocalTree()
-    return file_layers.scan_directory(upload.source, upload.excluded)
+    tree = file_layers.scan_directory(upload.source, upload.excluded)
+    files = (each for each in tree.entries if stat.S_ISREG(each.mode))
+    if secrets := {each.name for each in files if is_own_secret_file(each.source)}:
+        why = (
+            f"diegod's own keys and backups are not uploaded: {list_paths(sorted(secrets))}. If "
+            "the service needs such a file, use a secret, or mount the file itself"
+        )
+        _report(upload, Conversion.CHANGED, why)
+    return replace(tree, entries=[each for each in tree.entries if each.name not in secrets])
 
 
 def _entries(upload: Upload, tree: LocalTree) -> Sequence[LayerEntry]:

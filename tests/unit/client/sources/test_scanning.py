@@ -72,9 +72,10 @@ def test_a_builder_gets_the_files_of_the_project_that_dockerignore_lists(tmp_pat
     tree = scan_source(tmp_path)
     assert {*tree.hidden} == hidden
     omitted = "secrets/, web/server.pem" + ", web/untracked" * has_repository
+    topic = Topic.HIDDEN if has_repository else Topic.BUILD_ONLY
     assert tree.notes[1:] == [
         Topic.DOCKER_IGNORED.value.format(omitted),
-        Topic.HIDDEN.value.format(".htaccess, composer.json, web/"),
+        topic.value.format(".htaccess, composer.json, web/"),
     ]
 
 
