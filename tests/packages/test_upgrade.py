@@ -38,10 +38,10 @@ NEXT = "99.0.0"
 RUN = "diegod upgrade run diegod_*.deb"
 WEB = "diegod lrp run web -n 3 --port 8080 --check http:8080 {} -- httpd -f -p 8080 -h /www"
 PROJECTS = ("shop", "blog")
-#: A project whose caller requests the other project's API by its full name, from another machine.
+#: A project whose caller requests the other project's API by its full name.
 PROJECT = """
-diegod lrp run {project}-api -d {project} --cell m2 --port 8080 -- httpd -f -p 8080 -h /www &&
-diegod lrp run {project}-caller -d {project} --cell m3 --detach -- sh -c 'while sleep 0.2; do
+diegod lrp run {project}-api -d {project} -n 2 --port 8080 -- httpd -f -p 8080 -h /www &&
+diegod lrp run {project}-caller -d {project} --detach -- sh -c 'while sleep 0.2; do
     wget -qO /dev/null http://{other}-api.{other}.internal:8080/ && echo answered || echo lost
 done'
 """
