@@ -30,9 +30,9 @@ class OciSettings:
     #: The number of network namespaces that are created in advance, so that containers start
     #: faster.
     spare_networks: int = 4
-    #: Networks that containers can never reach, regardless of their definitions. If None,
-    #: `METADATA` is blocked, except for addresses that a container's egress rules name.
-    deny: tuple[IPv4Network | IPv6Network, ...] | None = None
+    #: Networks that containers can never reach, regardless of their definitions. `METADATA` is
+    #: also blocked, except for addresses that a container's egress rules name.
+    deny: tuple[IPv4Network | IPv6Network, ...] = ()
     #: Whether containers can reach services on this host. DNS and mapped ports are always open.
     host_access: bool = False
     #: The DNS servers for containers. If empty, the host's are used.
@@ -119,8 +119,8 @@ SCHEMA: Mapping[str, Any] = {
             "type": "array",
             "items": {"type": "string"},
             "description": (
-                "networks that containers can never reach, regardless of their definitions. If"
-                " unset, 169.254.0.0/16 (cloud metadata and credentials) is blocked, except for"
+                "networks that containers can never reach, regardless of their definitions."
+                " 169.254.0.0/16 (cloud metadata and credentials) is also blocked, except for"
                 " addresses that a container's egress_rules list"
             ),
         },

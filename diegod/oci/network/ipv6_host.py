@@ -69,12 +69,11 @@ class Ipv6Host:
     def rules(self, subnet: Subnet) -> Ipv6Rules | None:
         if not self.is_enabled:
             return None
-        deny = self._settings.deny
         return Ipv6Rules(
             subnet=ipv6_subnet_of(str(subnet.network)),
             relay_port=self._relay.port,
-            deny=as_ipv6(deny or ()),
-            unless_named=as_ipv6([*METADATA_6, *([METADATA] if deny is None else [])]),
+            deny=as_ipv6(self._settings.deny),
+            unless_named=as_ipv6([*METADATA_6, METADATA]),
             closed_links=self._closed_links,
         )
 

@@ -44,11 +44,14 @@ async def answers(busybox: str, run_dir: str, directory: Path) -> dict[str, str]
     try:
         agent = await bench.agent()
         found = await asyncio.gather(*(answer(agent, rules) for rules in CASES.values()))
+        settings["deny"] = ["192.0.2.0/24"]
+        other = await answer(await bench.agent(), [])
         settings["deny"] = ["169.254.0.0/16"]
         strict = await answer(await bench.agent(), [NAMED])
     finally:
         await bench.end()
-    return {**dict(zip(CASES, found, strict=True)), "a rule that names it, and `deny`": strict}
+    denying = {"`deny` for another network": other, "a rule that names it, and `deny`": strict}
+    return dict(zip(CASES, found, strict=True)) | denying
 
 
 if __name__ == "__main__":

@@ -390,6 +390,7 @@ def test_cloud_metadata_needs_an_explicit_egress_rule(
         "no rule": "",
         "a rule for all addresses": "",
         "a rule that names it": "hello\n",
+        "`deny` for another network": "",
         "a rule that names it, and `deny`": "",
     }
 
