@@ -129,6 +129,9 @@ class QuotaLedger:
     def quota_of(self, domain: str) -> DomainQuota:
         return effective_quota(self._quotas.get(domain), self.default)
 
+    def lrp_use_mb(self, domain: str) -> int:
+        return self._used.get(domain, NO_USE).memory_mb
+
     def admit_task(self, task: Task, now: float) -> str:
         """Return why the task is rejected, or count it against the quota and return ""."""
         self._forget_overdue(now)
@@ -143,10 +146,10 @@ class QuotaLedger:
             self._expected_tasks.add(guid, domain, now)
         return why
 
-    def admit_lrp(self, desired: DesiredLrp, now: float) -> str:
+    def admit_lrp(self, desired: DesiredLrp, now: float, share_mb: int = 0) -> str:
         """Return why the updated LRP is rejected, or count it against the quota and return "".
 
-        A reduction frees quota only after it is applied.
+        A reduction frees quota only after it is applied. `share_mb` replaces the memory quota.
         """
         self._forget_overdue(now)
         guid, domain = desired.process_guid, desired.domain
@@ -156,7 +159,10 @@ class QuotaLedger:
             self._count(*expected, -1)
         more = use_of(desired).plus(before, -1)
         used = self._used.get(domain, NO_USE)
-        if why := lrp_quota_error(domain, self.quota_of(domain), used, more):
+        quota = self.quota_of(domain)
+        if share_mb:
+            quota = effective_quota(DomainQuota(memory_mb=share_mb), quota)
+        if why := lrp_quota_error(domain, quota, used, more):
             if expected is not None:
                 self._expected_lrps.add(guid, expected, now)
                 self._count(*expected, 1)

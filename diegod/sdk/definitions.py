@@ -1,15 +1,14 @@
 """Builds the task definition of a command or a sandbox from Python values. Pure."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import suppress
 from datetime import timedelta
-from ipaddress import ip_network
 from math import ceil
 from typing import TypedDict
 
 from diegod.models import limits
 from diegod.models.definitions.image_reference import from_flag, is_image
 from diegod.models.hints.units import number_for
+from diegod.models.network.public_ranges import public_ranges
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import ContainerOptions, EgressRule, TaskDefinition
 
@@ -17,13 +16,6 @@ from diegod.v1.definition_pb2 import ContainerOptions, EgressRule, TaskDefinitio
 Duration = float | str | timedelta
 #: The words of a command, or one line for `sh -c`.
 Command = str | Sequence[str]
-
-_ALL = {4: "0.0.0.0/0", 6: "2000::/3"}
-#: The cluster's virtual IPs are in the last one.
-_NOT_INTERNET = (
-    *("0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16"),
-    *("172.16.0.0/12", "192.168.0.0/16", "198.18.0.0/15", "224.0.0.0/3"),
-)
 
 
 class ContainerSettings(TypedDict, total=False):
@@ -111,7 +103,7 @@ def restrict_network(
     """
     if internet and not workloads:
         task.networks.append(task.task_guid)  # no workload of its domain shares it
-        ranges, most = _all_except([*_NOT_INTERNET, *own_networks]), limits.EGRESS_RULES_MAX
+        ranges, most = public_ranges(own_networks), limits.EGRESS_RULES_MAX
         task.egress_rules.extend(
             EgressRule(destinations=ranges[at : at + most]) for at in range(0, len(ranges), most)
         )
@@ -119,22 +111,3 @@ def restrict_network(
         task.container.internal = True
     elif not workloads:
         task.container.network_mode = ContainerOptions.NONE
-
-
-def _all_except(excluded: Iterable[str]) -> list[str]:
-    networks = []
-    for text in excluded:
-        with suppress(ValueError):  # a machine can be known by its name
-            networks.append(ip_network(text, strict=False))
-    ranges = []
-    for version, text in _ALL.items():
-        whole = ip_network(text)
-        address, first, last = type(whole.network_address), int(whole[0]), int(whole[-1])
-        holes = sorted(
-            (int(each[0]), int(each[-1])) for each in networks if each.version == version
-        )
-        for low, high in (*holes, (last + 1, last)):
-            if first < low and first <= last:
-                ranges.append(f"{address(first)}-{address(min(low - 1, last))}")
-            first = max(first, high + 1)
-    return ranges

@@ -1,6 +1,8 @@
 """Branches of a real Gitea get previews, which share nothing with production and leave nothing."""
 
 import json
+import re
+import subprocess
 
 import pytest
 
@@ -30,6 +32,14 @@ def records(cluster, preview):
 def connects(cluster, app, domain, host, port):
     program = f"import socket; socket.create_connection(({host!r}, {port}), 5)"
     return cluster.dev.run("exec", "-d", domain, app, "--", "python", "-c", program).status == 0
+
+
+def check_egress(cluster, preview):
+    """Inspect the cell's filter, so that no packet leaves the machine."""
+    address = cluster.run("exec", "-d", DOMAIN, preview, "--", "hostname", "-i").out.split()[0]
+    rules = subprocess.check_output(["nft", "-n", "list", "ruleset"], text=True)
+    allowed = re.findall(rf"\b{re.escape(address)} \. 0-255 \. (\S+)", rules)
+    assert {"1.0.0.0-9.255.255.255", "11.0.0.0-100.63.255.255"} <= {*allowed}, allowed
 
 
 def check_protection(cluster, store, preview):
@@ -154,6 +164,7 @@ def test_branch_previews_are_created_isolated_updated_and_removed(cluster, forge
     assert connects(cluster, slash, DOMAIN, f"postgres-{slash}", 5432)
     assert connects(cluster, "index", "packages", "store.default.internal", 8080)
     assert not connects(cluster, slash, DOMAIN, "store.default.internal", 8080)
+    check_egress(cluster, slash)
 
     configuration = ("db", "shell", f"postgres-{slash}", "-d", DOMAIN, "--", "-Atc", CONFIGURATION)
     assert cluster.run(*configuration).out == "{cube,plpgsql}|1MB\n"

@@ -52,8 +52,8 @@ async def previews(
     """List or enable the previews of an app's branches.
 
     A preview is a separate app with its own URL and an empty database. It has none of the app's
-    variables, secrets, data, routes or schedules, and runs in a domain that cannot connect to other
-    domains. It is removed with its data when its branch is deleted or it expires. It has the
+    variables, secrets, data, routes or schedules, and cannot connect to other domains or to private
+    addresses. It is removed with its data when its branch is deleted or it expires. It has the
     allow-lists and passwords of the app's routes, and rejects all clients if the app has no route.
 
     Only an admin can use the flags. They apply to the next deployment of each preview.

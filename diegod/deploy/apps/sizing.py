@@ -26,10 +26,12 @@ _MEMORY_FLAG = "-m (`memory` in the manifest)"
 async def process_memory(client: "Client", release: Release) -> AppMemory:
     if not (cells := capacity.image_cells(await client.cells.list())):
         return AppMemory()
-    has_quota = bool((await client.domains.quota(release.domain)).memory_mb)
+    has_quota = bool(quota_mb := (await client.domains.quota(release.domain)).memory_mb)
     largest_mb = max(each.cell.capacity.memory_mb for each in cells)
     domains = await client.domains.list() if has_quota else ()
     is_confined = any(x.domain.confined for x in domains if x.domain.domain == release.domain)
+    if is_confined:  # a preview also needs memory for its database and its next build
+        largest_mb = min(largest_mb, quota_mb)
     return default_memory(release.builder, largest_mb, has_quota=has_quota, is_confined=is_confined)
 
 

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 from diegod.deploy.apps.builder_grant import GrantConsent, offer_builder
 from diegod.deploy.apps.urls import default_hostname
 from diegod.deploy.caller import Caller
-from diegod.deploy.checks.capacity import image_cells
 from diegod.deploy.errors import DeployError
+from diegod.models.cluster.quotas import preview_budget_mb
 from diegod.models.errors import Reason
 from diegod.models.git.remotes import preview_problems
 from diegod.models.limits import DAY_MS
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 _CAUSE = "diegod app previews"
 _EXPIRY_MS = 7 * DAY_MS
-_QUOTA_MB_MIN, _QUOTA_MB_MAX = 1024, 8192
+_QUOTA_MB_WITHOUT_CELLS = 1024
 _INSTANCES_MAX = 50
 
 
@@ -77,12 +77,12 @@ async def _prepare_domain(caller: Caller, client: "Client", domain: str, *, is_o
         raise DeployError(Reason.RESOURCE_CONFLICT, why)
     row = await client.domains.isolate(domain, True, _CAUSE, confined=True)
     if not row.quota.HasField("memory_mb"):
-        total_mb = sum(x.cell.capacity.memory_mb for x in image_cells(await client.cells.list()))
-        memory_mb = min(max(total_mb // 2, _QUOTA_MB_MIN), _QUOTA_MB_MAX)
+        cells = [each.cell for each in await client.cells.list()]
+        memory_mb = preview_budget_mb(cells) or _QUOTA_MB_WITHOUT_CELLS
         quota = DomainQuota(memory_mb=memory_mb, instances=_INSTANCES_MAX)
         quota.MergeFrom(row.quota)
         await client.domains.set_quota(domain, quota, _CAUSE)
         caller.note(
             f"domain {domain} is isolated and confined, and has a quota of {memory_mb} MB. "
-            "See diegod domain quota"
+            "The previews of all apps divide that memory. See diegod domain quota"
         )

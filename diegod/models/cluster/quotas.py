@@ -6,10 +6,13 @@ after cells are lost. A task that exceeds the quota instead waits until other ta
 is rejected only if it could never fit, or if the maximum number of tasks is already pending.
 """
 
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from diegod.v1.definition_pb2 import DomainQuota, LrpDefinition
-from diegod.v1.record_pb2 import DesiredLrp, PlacementNeeds
+from diegod.v1.record_pb2 import Cell, DesiredLrp, PlacementNeeds
+
+_PREVIEWS_MB_MAX = 8192
 
 
 class LrpUse(NamedTuple):
@@ -45,6 +48,12 @@ def effective_quota(own: DomainQuota | None, default: DomainQuota) -> DomainQuot
     if own is not None:
         found.MergeFrom(own)
     return found
+
+
+def preview_budget_mb(cells: Iterable[Cell]) -> int:
+    """Return the default memory of all previews from Git together."""
+    usable = (x for x in cells if "docker" in x.rootfs_providers and not x.placement_tags)
+    return min(sum(each.capacity.memory_mb for each in usable) // 2, _PREVIEWS_MB_MAX)
 
 
 def lrp_quota_error(domain: str, quota: DomainQuota, used: LrpUse, more: LrpUse) -> str:

@@ -1,5 +1,6 @@
 """DomainService: the freshness, quotas, egress rules, host names and isolation of domains."""
 
+from collections import Counter
 from collections.abc import Mapping
 
 from diegod.internal.v1 import command_pb2 as c
@@ -16,6 +17,7 @@ from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.dependency_rules import job_problems
 from diegod.models.validation.egress_rules import egress_rules
 from diegod.raftbbs.api.auth.permissions import require_admin
+from diegod.raftbbs.api.git.preview_domains import preview_quotas_mb
 from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
 from diegod.raftbbs.api.workloads.paused_repairs import kept_while_stale
@@ -204,11 +206,13 @@ async def statuses_of(
             status.used.tasks_pending += 1
         if task.state == Task.RUNNING or (task.state == Task.PENDING and task.placed_cell_id):
             status.used.memory_mb += task.needs.resources.memory_mb
+    lrp_use_mb = Counter[str]()
     async for _, lrp in unhurried(state.tables.desired_lrps.scan(state.transaction)):
         status, use = of(lrp.domain), use_of(lrp)
         status.lrps += 1
         status.used.memory_mb += use.memory_mb
         status.used.instances += use.instances
+        lrp_use_mb[lrp.domain] += use.memory_mb
     for name in {group.domain for groups in summary.lrps.values() for group in groups}:
         of(name)
     async for instance in kept_while_stale(state, summary):
@@ -219,6 +223,10 @@ async def statuses_of(
         status.isolated = status.domain.isolated if has_own else by_default
         own = status.domain.quota if status.domain.HasField("quota") else None
         status.quota.CopyFrom(effective_quota(own, quota or DomainQuota()))
+    if any(each.domain.confined for each in statuses.values()):
+        shares = preview_quotas_mb(state, quota or DomainQuota(), lrp_use_mb.__getitem__)
+        for name, memory_mb in shares.items():
+            statuses[name].quota.memory_mb = memory_mb
     return statuses
 
 

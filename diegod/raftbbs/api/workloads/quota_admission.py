@@ -12,6 +12,7 @@ from diegod.internal.v1.command_pb2 import Command
 from diegod.models.cluster.quotas import memory_limit_error, use_of
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.autoscaling import instances_after_desire
+from diegod.raftbbs.api.git.preview_domains import preview_quotas_mb
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.lrp_pb2 import ControlLrpRequest
@@ -67,7 +68,7 @@ class QuotaAdmission:
             desired = _lrp_after_command(handle, command)
             if desired is None:
                 return
-            why = _missing_limit_error(handle, command, desired) or ledger.admit_lrp(desired, now)
+            why = _missing_limit_error(handle, command, desired) or _admit_lrp(handle, desired, now)
         if why:
             raise DomainError(Reason.RESOURCE_EXHAUSTED, why)
 
@@ -95,6 +96,18 @@ async def _read(handle: MemberReader) -> None:
                 await asyncio.sleep(0)
         revision = state.counters().revision
     ledger.complete(revision)
+
+
+def _admit_lrp(handle: MemberReader, desired: DesiredLrp, now: float) -> str:
+    ledger, share_mb = handle.member.quotas, 0
+    if quota_mb := ledger.quota_of(desired.domain).memory_mb:
+        with handle.state() as state:
+            if (state.domain(desired.domain) or Domain()).confined:
+                shares = preview_quotas_mb(state, ledger.default, ledger.lrp_use_mb)
+                share_mb = shares.get(desired.domain, 0)
+    why = ledger.admit_lrp(desired, now, share_mb)
+    is_reduced = why and 0 < share_mb < quota_mb
+    return f"{why}. The previews of other apps use the rest of the budget" if is_reduced else why
 
 
 def _missing_limit_error(handle: MemberReader, command: Command, desired: DesiredLrp) -> str:

@@ -9,6 +9,7 @@ from itertools import chain
 from diegod.models.cluster.outages import to_messages
 from diegod.models.cluster.quotas import effective_quota
 from diegod.models.cluster.size import is_large, progress_interval_s
+from diegod.models.definitions.backend_choice import backend_of
 from diegod.models.errors import DomainError, Reason
 from diegod.models.limits import NAME_BYTES_MAX
 from diegod.models.network.workload_names import name_of
@@ -16,6 +17,7 @@ from diegod.models.settings.keys import GRANTS
 from diegod.models.settings.table import setting_key
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.api.auth.redaction import hide_setting
+from diegod.raftbbs.api.git.preview_domains import preview_domains, preview_egress
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
 from diegod.raftbbs.api.start_queue import StartQueue
 from diegod.raftbbs.api.workloads.cell_rows import INDEXED_KINDS, RowsByCell
@@ -26,9 +28,9 @@ from diegod.raftbbs.store.counters import Counters
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role
-from diegod.v1.definition_pb2 import DomainQuota, LrpDefinition
+from diegod.v1.definition_pb2 import DomainQuota, EgressRule, LrpDefinition
 from diegod.v1.event_pb2 import Standstill, WatchReply, WatchRequest
-from diegod.v1.record_pb2 import ActualLrp, Change, Domain, PlacementNeeds, Setting, Task
+from diegod.v1.record_pb2 import ActualLrp, Cell, Change, Domain, PlacementNeeds, Setting, Task
 
 #: The interval between progress markers on an idle watch.
 PROGRESS_S = 2.0
@@ -356,12 +358,12 @@ def _completion(
     if caller.role is not Role.CELL:
         return None
     return partial(
-        _open_definition, state, caller.id, cache(partial(_domain, state, default_quota))
+        _open_definition, state, caller.id, cache(partial(_domain, state, default_quota, caller.id))
     )
 
 
 def _open_definition(
-    state: StateView, cell_id: str, domain_of: Callable[[str], Domain], change: Change
+    state: StateView, cell_id: str, domain_of: Callable[[str, str, str], Domain], change: Change
 ) -> None:
     """Add the definition to a row that is on this cell."""
     kind = change.WhichOneof("row")
@@ -371,7 +373,7 @@ def _open_definition(
         if change.verb == Change.CHANGED and task.state in _ENDED:
             return  # a finished task needs no definition
         task.definition.ParseFromString(state.task_definition(task.task_guid) or b"")
-        _add_domain_limits(task, domain_of(task.domain))
+        _add_domain_limits(task, domain_of)
         task.grants.extend(_grants(state, task.needs, task.domain, cell_id))
     elif kind == "actual_lrp" and cell_id in cells_of(change.actual_lrp):
         actual = change.actual_lrp
@@ -380,7 +382,7 @@ def _open_definition(
             actual.definition.CopyFrom(LrpDefinition.FromString(encoded))
             if actual.definition.app:
                 _set_rollout_check(state, actual)
-            _add_domain_limits(actual, domain_of(actual.domain))
+            _add_domain_limits(actual, domain_of)
             actual.grants.extend(_grants(state, actual.needs, actual.domain, cell_id))
 
 
@@ -418,13 +420,26 @@ def _grants(state: StateView, needs: PlacementNeeds, domain: str, cell_id: str) 
     return row.values if row is not None else ()
 
 
-def _domain(state: StateView, default_quota: DomainQuota, name: str) -> Domain:
-    """Return the egress rules and the effective quota of a domain."""
+def _domain(
+    state: StateView,
+    default_quota: DomainQuota,
+    cell_id: str,
+    name: str,
+    backend: str,
+    rootfs_provider: str,
+) -> Domain:
+    """Return the egress rules and the effective quota of a domain, for a backend of the cell."""
     row = state.domain(name) or Domain()
-    return Domain(egress_rules=row.egress_rules, quota=effective_quota(row.quota, default_quota))
+    rules: Iterable[EgressRule] = row.egress_rules
+    if row.confined and name in preview_domains(state):
+        found = backend_of(state.cell(cell_id) or Cell(), backend, rootfs_provider)
+        if found is None or "egress" not in found.unsupported_options:  # it would not start them
+            rules = preview_egress(state, row)
+    return Domain(egress_rules=rules, quota=effective_quota(row.quota, default_quota))
 
 
-def _add_domain_limits(row: Task | ActualLrp, domain: Domain) -> None:
+def _add_domain_limits(row: Task | ActualLrp, domain_of: Callable[[str, str, str], Domain]) -> None:
+    domain = domain_of(row.domain, row.needs.backend, row.needs.rootfs_provider)
     row.domain_egress_rules.extend(domain.egress_rules)
     if row.needs.may_exceed_memory:  # it was stored before the domain had a quota
         row.domain_memory_mb = domain.quota.memory_mb
