@@ -79,12 +79,14 @@ def job_target(caller: Caller, job: GitJob, directory: Path) -> PushTarget:
     if not Path(realpath(target.directory)).is_relative_to(realpath(directory)):
         why = f"the manifest's path is outside {source.path or 'the repository'}"
         raise DeployError(Reason.INVALID_REQUEST, why)
-    if not job.preview_of:
-        return target
+    if not job.preview_of:  # the name of the checkout's directory means nothing
+        return target if target.is_copy else replace(target, original="")
     if (manifest := deepcopy(target.manifest)) is not None:
         for note in adapt_to_branch(manifest, job.preview_of, job.app):
             caller.note(f"note: {note}")
-    return replace(target, name=job.app, manifest=manifest, services=(), is_renamed=True)
+    return replace(
+        target, name=job.app, manifest=manifest, services=(), is_renamed=True, original=""
+    )
 
 
 def wider_source(job: GitJob, target: PushTarget) -> tuple[str, list[str]] | None:

@@ -225,6 +225,7 @@ class AppConfig(_message.Message):
     IS_COPY_FIELD_NUMBER: _builtins.int
     OWN_VARIABLES_FIELD_NUMBER: _builtins.int
     ADOPTED_ROUTES_FIELD_NUMBER: _builtins.int
+    ORIGINAL_FIELD_NUMBER: _builtins.int
     release_command: _builtins.str
     """A shell command that runs once before the rollout. Empty: none"""
     no_route: _builtins.bool
@@ -291,6 +292,10 @@ class AppConfig(_message.Message):
     def adopted_routes(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Set by the cluster: those of `routes` that `web` had before a release listed them. No later release removes them"""
 
+    @_builtins.property
+    def original(self) -> Global___AppOriginal:
+        """Set on a copy of an existing app. The manifest adds no secrets or schedules to it"""
+
     def __init__(
         self,
         *,
@@ -314,14 +319,45 @@ class AppConfig(_message.Message):
         is_copy: _builtins.bool = ...,
         own_variables: _abc.Iterable[_builtins.str] | None = ...,
         adopted_routes: _abc.Iterable[_builtins.str] | None = ...,
+        original: Global___AppOriginal | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "manifest", b"manifest", "routes", b"routes"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "manifest", b"manifest", "original", b"original", "routes", b"routes"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_routes", b"adopted_routes", "backend", b"backend", "build", b"build", "database_variables", b"database_variables", "environment_variables", b"environment_variables", "is_copy", b"is_copy", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "own_variables", b"own_variables", "processes", b"processes", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_routes", b"adopted_routes", "backend", b"backend", "build", b"build", "database_variables", b"database_variables", "environment_variables", b"environment_variables", "is_copy", b"is_copy", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "original", b"original", "own_variables", b"own_variables", "processes", b"processes", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___AppConfig: _TypeAlias = AppConfig  # noqa: Y015
+
+@_typing.final
+class AppOriginal(_message.Message):
+    """The app that a copy, such as staging or a pipeline's preview, was pushed from."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    PROTECTION_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    @_builtins.property
+    def protection(self) -> _definition_pb2.Routes:
+        """The password and the allow-list of each path, at the copy's last push. Empty: unknown"""
+
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        protection: _definition_pb2.Routes | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["protection", b"protection"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "name", b"name", "protection", b"protection"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AppOriginal: _TypeAlias = AppOriginal  # noqa: Y015
 
 @_typing.final
 class RemovedProcess(_message.Message):

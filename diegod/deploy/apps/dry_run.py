@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 
 from diegod.builders.base_images import plan_images, tool_images
 from diegod.contracts.builder import BuildError
+from diegod.deploy.apps.originals import as_copy
 from diegod.deploy.apps.preparation import PreparedPush, prepare_push
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.errors import DeployError
@@ -40,13 +41,18 @@ def plan_push(
     bindings: Sequence[BindingRequest] = (),
 ) -> PushPlan:
     """Plan a first push. Raise DeployError if it would stop before the upload."""
+    notes: list[str] = []
+    if target.is_copy:
+        target, notes = as_copy(target, AppConfig(), flags)
+        why = f"{target.name} then gets the protection of its routes"
+        notes.insert(0, f"This assumes that the app {target.original} exists. {why}.")
     # The engines are unknown here. The builder's notes assume that one database is PostgreSQL.
     primary = [x for x in bindings if x.variable in ("", DEFAULT_ENGINE.variable)]
     assumed = [replace(each, engine=DEFAULT_ENGINE, scheme="") for each in primary[:1]]
     prepared = prepare_push(target, None, flags, unset)
     if assumed and not has_variable(prepared.config, DEFAULT_ENGINE.variable):
         prepared = prepare_push(target, None, flags, unset, bindings=assumed)
-    notes = [*prepared.notes]
+    notes += prepared.notes
     if services := ", ".join(each.database for each in bindings if each.place):
         notes.append(f"Of the services ({services}), only databases are bound: {NO_BROKER}.")
     if problems := [str(each) for each in config_problems("config", prepared.config)]:

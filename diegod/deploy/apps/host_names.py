@@ -17,6 +17,7 @@ from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.errors import Reason
 from diegod.models.network.host_names import hostname_problems, split_route
 from diegod.specs.apps.config import AppConfigError
+from diegod.specs.apps.copy_access import protect_copy
 from diegod.specs.apps.route_protection import routes_of_host
 from diegod.specs.apps.web_routes import set_exposure, web_routes
 from diegod.v1.app_pb2 import AppConfig
@@ -91,6 +92,7 @@ async def _store(app: LockedApp, web: DesiredLrp, before: AppConfig, after: AppC
     except AppConfigError as error:
         raise DeployError(Reason.INVALID_REQUEST, f"nothing was changed: {error}") from None
     set_exposure(definition, after, before, ingress)
+    protect_copy(definition, after, before, web.definition.routes)
     definition.instances = web.instances
     admitted(definition)
     stored = await store_lrp(app, definition)

@@ -4,7 +4,7 @@ import asyncio
 import shutil
 from collections.abc import Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from diegod.client import Client
 from diegod.deploy.apps.builder_grant import GrantConsent, offer_builder, require_builder
@@ -13,6 +13,7 @@ from diegod.deploy.apps.database_requests import existing_databases, requested_b
 from diegod.deploy.apps.database_roles import roles_for
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.locking import locked_app
+from diegod.deploy.apps.originals import as_copy, find_original, protection_notes
 from diegod.deploy.apps.preflight import check_cells_run_images
 from diegod.deploy.apps.preparation import PreparedPush, prepare_push
 from diegod.deploy.apps.releasing import Deployment
@@ -57,15 +58,25 @@ async def push_app(
         is_variable = base is not None and WEB in base.config.environment_variables
         unset = [each for each in options.unset if each != WEB or is_variable]
         lrps = found.lrps if found else ()
-        return await asyncio.to_thread(
-            prepare_push, target, base, options.flags, unset, present, bindings, lrps
+        adapted, notes = target, list[str]()
+        own = base.config if base and base.state == Release.CURRENT else AppConfig()
+        if original is not None:
+            schedules = [each.name for each in present.schedules]
+            adapted, notes = as_copy(target, own, options.flags, schedules)
+        prepared = await asyncio.to_thread(
+            prepare_push, adapted, base, options.flags, unset, present, bindings, lrps
         )
+        if original is not None:
+            prepared.config.original.CopyFrom(original)
+            notes += protection_notes(original, target.name, prepared.config, own)
+        return replace(prepared, notes=[*prepared.notes, *notes])
 
     # The directory is read before the lock, so that a directory without an app creates none.
     found = await or_none(client.apps.get(target.name, domain=caller_domain(client)))
     current = usable_release(found) if found and usable_release(found).app else None
     present = await _present_settings(client, found or GetAppReply())
     bindings = await _bindings(caller, client, target, options, found or GetAppReply())
+    original = await find_original(client, target, found or GetAppReply())
     prepared = await prepare(current)
     await client.connection.prepare_transfer()
     await check_cells_run_images(client)

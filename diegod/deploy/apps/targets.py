@@ -1,5 +1,6 @@
 """Decides which apps a push deploys: the one in a directory, or those of a manifest."""
 
+from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -33,6 +34,7 @@ class PushTarget:
     services: tuple[BindingRequest, ...] = ()
     is_renamed: bool = False  # --name is not the name in the manifest
     is_copy: bool = False  # the manifest names another app
+    original: str = ""  # with another --name: the name that the app would have without it
 
 
 def push_targets(
@@ -47,7 +49,8 @@ def push_targets(
     entries = _entries(caller, path, flags) if path else []
     if path is None or not entries:
         chosen = valid_app_name(name or directory_app_name(directory))
-        return [PushTarget(chosen, directory, is_named=bool(name))]
+        original = _original(name, "", directory)
+        return [PushTarget(chosen, directory, is_named=bool(name), original=original)]
     if name and len(entries) > 1:
         known = ", ".join(each.name for each in entries)
         if not (entries := [each for each in entries if each.name == name]):
@@ -106,4 +109,12 @@ def _target(caller: Caller, entry: "ManifestApp", name: str, directory: Path) ->
         services=entry.services,
         is_renamed=is_renamed,
         is_copy=is_copy,
+        original=_original(name, entry.name, directory),
     )
+
+
+def _original(name: str, declared: str, directory: Path) -> str:
+    with suppress(DeployError):  # --name also works in a directory that gives no name
+        if name and name != (original := declared or directory_app_name(directory)):
+            return original
+    return ""

@@ -14,6 +14,7 @@ from diegod.models.definitions.repeated_fields import put_by_key, remove_where
 from diegod.models.lifecycle.apps import lrp_name
 from diegod.models.validation.defaults import fill_defaults
 from diegod.specs.apps.config import known_process, process_of
+from diegod.specs.apps.copy_access import protect_copy
 from diegod.specs.apps.declared_settings import mount_path
 from diegod.specs.apps.memory import APP_MEMORY_MB, AppMemory, has_reduced_reservation, set_memory
 from diegod.specs.apps.process_checks import check_definition, checks_port
@@ -108,6 +109,7 @@ def lrp_definitions(
         _set_port_and_checks(definition, process, before, port, release.config)
         if process.type == WEB:
             set_exposure(definition, release.config, previous, ingress)
+            protect_copy(definition, release.config, previous, lrp.definition.routes)
         fill_defaults(definition)
         definitions[process.type] = definition
     return definitions

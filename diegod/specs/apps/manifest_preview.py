@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.network.route_options import is_protected
-from diegod.specs.apps.config import AppConfigError
+from diegod.specs.apps.config import AppConfigError, secret_target, variable_values
 from diegod.specs.apps.declared_settings import all_mounts
 from diegod.specs.apps.route_protection import combined_protection
 from diegod.specs.databases.credentials import binding_of
@@ -48,6 +48,34 @@ def adapt_to_branch(config: AppConfig, original: str, name: str) -> list[str]:
         if process.instances > 1:
             process.instances = 1
     return [*notes, *adapt_to_preview(config, original, name)]
+
+
+def omit_unattached(
+    manifest: AppConfig, name: str, current: AppConfig, flags: AppConfig, schedules: Sequence[str]
+) -> list[str]:
+    """Remove the manifest's secrets and schedules, and return notes about those that `name` lacks.
+
+    A copy retains those that an earlier manifest gave it, such as before its original existed.
+    `current` and `schedules` are what it has now.
+    """
+    notes, last = [], current.manifest
+    for flag, declared, own, earlier, given in (
+        ("--secret", manifest, current, last, flags),
+        ("--build-secret", manifest.build, current.build, last.build, flags.build),
+    ):
+        for each in declared.secrets:
+            if (target := secret_target(each)) not in variable_values(own) | variable_values(given):
+                fix = f"{flag} NAME{'/KEY' if each.key else ''}={target}"
+                notes.append(f"{name} does not get the secret {each.name}. To attach one: {fix}")
+        retained = [secret_target(each) for each in own.secrets if each in earlier.secrets]
+        for each in [x for x in declared.secrets if secret_target(x) not in retained]:
+            declared.secrets.remove(each)
+    if omitted := ", ".join(each.name for each in manifest.schedules if each.name not in schedules):
+        fix = f"diegod app schedule {name} NAME --cron CRON -- COMMAND"
+        notes.append(f"{name} does not get the schedules ({omitted}). To add one: {fix}")
+    retained = [each.name for each in last.schedules if each.name in schedules]
+    remove_where(manifest.schedules, lambda each: each.name not in retained)
+    return notes
 
 
 def omit_other_bindings(config: AppConfig, name: str) -> list[str]:

@@ -24,6 +24,8 @@ def restored_config(
     retain_instances(config, current)
     retain_settings(config, current)
     retain_bindings(config, current, target.app)
+    if current.HasField("original"):
+        config.original.CopyFrom(current.original)
     declared = {*claims(current.manifest.routes)} - {*current.adopted_routes}
     of_operators = {*claims(served)} - declared - {http_claim(default_hostname, "")}
     config.no_route &= current.no_route or not of_operators

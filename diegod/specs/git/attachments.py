@@ -6,6 +6,7 @@ from ipaddress import ip_network
 
 from diegod.models.network.route_options import is_protected
 from diegod.models.network.routes import claims, http_claim
+from diegod.specs.apps.copy_access import is_named
 from diegod.specs.apps.declared_settings import all_mounts
 from diegod.specs.apps.route_protection import covers, serving_route
 from diegod.specs.databases.credentials import binding_of
@@ -87,11 +88,6 @@ class AppAttachments:
             is_open = not any(is_protected(x) and covers(x, path) for x in after.http)
             if old and all(map(is_protected, old.values())) and is_open and is_named(web):
                 yield http_claim(min(old), path)
-
-
-def is_named(lrp: LrpDefinition) -> bool:
-    """Whether a router may give the LRP an automatic host name."""
-    return lrp.automatic_hostname if lrp.HasField("automatic_hostname") else bool(lrp.ports)
 
 
 def _by_hostname(routes: Routes, path: str) -> dict[str, HttpRoute]:

@@ -6,10 +6,10 @@ from copy import deepcopy
 from diegod.models.definitions.repeated_fields import put_by_key, remove_where
 from diegod.models.network.route_options import is_protected
 from diegod.specs.apps.config import merge_environment, process_of, unset_variables
+from diegod.specs.apps.copy_access import CLOSED
 from diegod.specs.apps.declared_settings import mount_path, mounted_paths, unmount
 from diegod.specs.databases.binding_values import chosen_scheme, without_scheme
 from diegod.specs.databases.credentials import URL_KEY, binding_of
-from diegod.specs.git.preview_access import CLOSED
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import HttpRoute, SecretReference

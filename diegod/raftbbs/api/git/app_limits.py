@@ -7,7 +7,7 @@ from diegod.models.databases.names import binding_secret
 from diegod.models.definitions.backend_choice import AUTO, chosen_backend
 from diegod.models.definitions.built_images import built_reference
 from diegod.models.errors import DomainError, Reason
-from diegod.models.lifecycle.apps import lrp_name
+from diegod.models.lifecycle.apps import app_key, lrp_name
 from diegod.models.network.claims import ANY_HOST
 from diegod.models.network.route_options import is_protected
 from diegod.models.network.services import names
@@ -21,13 +21,13 @@ from diegod.raftbbs.api.workloads.lrps import latest_definition
 from diegod.raftbbs.core.apps import records
 from diegod.raftbbs.core.resources.owners import catch_all_ports, foreign_owner
 from diegod.raftbbs.store.state import StateView
+from diegod.specs.apps.copy_access import is_named
 from diegod.specs.git.allowed_fields import denied_lrp_fields, denied_task_fields
 from diegod.specs.git.attachments import (
     AUTOMATIC_HOSTNAME,
     PUBLIC_PORT,
     AppAttachments,
     attach_hint,
-    is_named,
     protection_of,
     used_names,
 )
@@ -157,6 +157,8 @@ class AppLimits:
         missing = self.attached.missing(used)
         if self.scope.is_preview:  # it creates its volumes after the build
             missing = [each for each in missing if not self._is_new_volume(each)]
+        elif missing:
+            missing = [each for each in missing if each not in self._passwords_of_apps]
         connection, verb = self.scope.connection, "previews" if self.scope.is_preview else "connect"
         hints = ", ".join(attach_hint(each, is_copy=is_copy) for each in missing)
         require(
@@ -164,6 +166,15 @@ class AppLimits:
             f"use what no operator has attached to the app: {hints}"
             f". Pass those flags to diegod app {verb} {connection.app} -d {connection.domain}",
         )
+
+    @cached_property
+    def _passwords_of_apps(self) -> set[str]:
+        """Those that protect an app of the domain. A copy gets them, but cannot read them."""
+        apps = self.state.scan(App, app_key(self.app.domain, ""))
+        routes = (
+            x for app in apps for lrp in records.lrps_of(self.state, app) for x in lrp.routes.http
+        )
+        return used_names(AppConfig(route_options=routes))
 
     def _is_new_volume(self, used: str) -> bool:
         name = used.partition("volume ")[2].partition("/")[0]

@@ -6,6 +6,7 @@ from typing import Any
 
 from diegod.models import limits as sizes
 from diegod.models.definitions.repeated_fields import remove_where
+from diegod.models.network.workload_names import name_of
 from diegod.raftbbs.api.auth.other_domains import hide_rows
 from diegod.raftbbs.api.git.app_limits import AppLimits, require
 from diegod.raftbbs.api.git.connections import GitConnections
@@ -21,6 +22,8 @@ from diegod.rpc.handlers import Handler, Handlers
 from diegod.rpc.methods import method
 from diegod.rpc.methods.declaration import AnyMethod
 from diegod.security.identity import Principal
+from diegod.specs.git.attachments import protection_of
+from diegod.v1.app_pb2 import GetAppReply
 from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from diegod.v1.record_pb2 import ActualLrp, App, DesiredLrp, Task, TaskSchedule
 from diegod.v1.user_pb2 import Credential
@@ -114,8 +117,26 @@ class DeploymentGuard:
 
             if isinstance(reply, ListImportedImagesReply):  # a digest is enough to mount a layer
                 remove_where(reply.images, lambda x: not (x.names or limits.has_image(x.digest)))
+            if isinstance(reply, GetAppReply) and reply.app.name != limits.app.name:
+                return _only_protection(reply)
             hide_rows(reply, is_foreign)
         return reply
+
+
+def _only_protection(found: GetAppReply) -> GetAppReply:
+    """Return what a copy needs to know about its original."""
+    app = found.app
+    reply = GetAppReply(
+        app=App(domain=app.domain, name=app.name, current_release=app.current_release)
+    )
+    for lrp in (each for each in found.lrps if name_of(each) == app.name and not each.removing):
+        web = reply.lrps.add(name=app.name, app=app.name, ports=lrp.ports)
+        web.automatic_hostname = lrp.automatic_hostname
+        for route in lrp.routes.http:
+            web.routes.http.add(port=route.port, strip_prefix=route.strip_prefix).MergeFrom(
+                protection_of(route)
+            )
+    return reply
 
 
 def _claim(limits: AppLimits, record: str) -> None:

@@ -5,7 +5,6 @@ from copy import deepcopy
 
 from diegod.internal.v1.command_pb2 import DesireLrp
 from diegod.models.errors import DomainError, Reason
-from diegod.models.network.exposure import has_automatic_hostname
 from diegod.models.network.route_options import is_protected
 from diegod.models.validation import admission
 from diegod.raftbbs.api.resources.route_users import auth_secrets
@@ -13,24 +12,22 @@ from diegod.raftbbs.core.apps import records
 from diegod.raftbbs.core.formats import is_private_by_default
 from diegod.raftbbs.core.resources.scoped_names import lrp_in
 from diegod.raftbbs.store.state import StateView
-from diegod.specs.git.preview_access import CLOSED, access_limit, apply_limit
+from diegod.specs.apps.copy_access import CLOSED, app_limit, apply_limit
 from diegod.v1.definition_pb2 import LrpDefinition, Routes
 from diegod.v1.git_pb2 import GitConnection
 from diegod.v1.ingress_pb2 import IngressRouter
-from diegod.v1.record_pb2 import App, DesiredLrp
+from diegod.v1.record_pb2 import App
 
 
 def preview_limit(state: StateView, connection: GitConnection) -> Routes:
     """Return the access limit. Before the app's first release, its protection is unknown."""
     app = records.find_app(state, connection.domain, connection.app) or App()
     web = lrp_in(state, app.domain, app.name) if app.current_release else None
-    if web is None or web.removing or web.app != app.name or not web.ports:
-        return access_limit(DesiredLrp(), has_automatic_address=False)
+    if web and (web.removing or web.app != app.name):
+        web = None
     is_private = is_private_by_default(state)
     naming = IngressRouter.ON_REQUEST if is_private else IngressRouter.UNLESS_PRIVATE
-    is_served = web.ports[0].public or any(each.domain for each in state.routers())
-    is_named = has_automatic_hostname(web, naming)
-    return access_limit(web, has_automatic_address=is_named and is_served)
+    return app_limit(web, naming, has_router_domain=any(each.domain for each in state.routers()))
 
 
 def restrict_preview(state: StateView, connection: GitConnection, lrp: LrpDefinition) -> bool:

@@ -74,6 +74,8 @@ def check_request(limits: AppLimits, method_name: str, request: Any) -> None:
     """
     app, is_preview = limits.app, limits.scope.is_preview
     match request:
+        case apps.GetAppRequest() if not is_preview:
+            pass  # a copy reads the protection of its original, and the guard removes the rest
         case _ if isinstance(request, _ABOUT_APP):
             _check_app_request(limits, request)
         case _ if isinstance(request, ROLLOUT_WRITES):

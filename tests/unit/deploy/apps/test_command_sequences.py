@@ -5,7 +5,7 @@ the rollout of a broken image, and finishes any other.
 """
 
 import asyncio
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from copy import deepcopy
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -61,9 +61,9 @@ class Shop(Caller):
 
     clock, environ = SystemClock(), {}
 
-    def __init__(self, teams):
-        self.teams, self.lines = teams, []
-        self.api = Client.over(Connection(self, AsyncMock()), domain="default")
+    def __init__(self, teams, user=ADMIN, domain="default"):
+        self.teams, self.user, self.lines = teams, user, []
+        self.api = Client.over(Connection(self, AsyncMock()), domain=domain)
         self.hosts, self.protected, self.bound = set(), set(), {}
 
     async def call(self, name, request, timeout_s=None):
@@ -71,10 +71,10 @@ class Shop(Caller):
             return GetIngressReply(routers=[{"domain": "apps.test"}])
         if name == ClusterApi.GET_NETWORK.name:  # and the cells
             return ClusterApi.GET_NETWORK.reply()
-        return await self.teams.handlers[name](request, ADMIN)
+        return await self.teams.handlers[name](request, self.user)
 
     def stream(self, name, request):
-        return self.teams.handlers[name](request, ADMIN)
+        return self.teams.handlers[name](request, self.user)
 
     def report(self, event):
         self.lines.append(event.text)
@@ -194,11 +194,23 @@ def variables(owner):
     return {name: value for name, value in owner.environment_variables.items() if name != "PORT"}
 
 
-def play(scenario):
-    """Run a coroutine function with an app that has one release."""
-
+@contextmanager
+def without_cells(shop):
     async def resolve(_images, image, domain):
         return f"{image}@sha256:{'0' * 64}"
+
+    with (
+        patch.object(rollout, "follow_rollout", shop.follow),
+        patch.object(control, "wait_until_gone", AsyncMock()),
+        patch.object(ClusterImages, "resolve", resolve),
+        patch.object(ClusterImages, "exposed_ports", AsyncMock(return_value=[])),
+        patch.object(ClusterImages, "volumes", AsyncMock(return_value=[])),
+    ):
+        yield
+
+
+def play(scenario):
+    """Run a coroutine function with an app that has one release."""
 
     async def run(directory):
         async with two_teams(Path(directory, "m1")) as teams:
@@ -206,13 +218,7 @@ def play(scenario):
             await teams.bbs.with_brain()
             capacity = {"memory_mb": 8000, "disk_mb": 50_000, "containers": 50}
             await teams.register(rootfs_providers=["docker"], capacity=capacity)
-            with (
-                patch.object(rollout, "follow_rollout", shop.follow),
-                patch.object(control, "wait_until_gone", AsyncMock()),
-                patch.object(ClusterImages, "resolve", resolve),
-                patch.object(ClusterImages, "exposed_ports", AsyncMock(return_value=[])),
-                patch.object(ClusterImages, "volumes", AsyncMock(return_value=[])),
-            ):
+            with without_cells(shop):
                 await asyncio.wait_for(shop.push("zero", ["a.test"], 64), 20)
                 await asyncio.wait_for(scenario(shop), 20)
 

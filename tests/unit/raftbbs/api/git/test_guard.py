@@ -120,8 +120,9 @@ async def test_the_credential_cannot_call_other_methods_or_reach_other_workloads
     task, token = await attached.deployment()
     others = {"domain": "shop", "name": "mail", "process_guid": "shop-api", "app_lock_token": token}
     others["task_guid"] = f"git-{task.credential_id}"
+    filtered = {*UNCHECKED, "diegod.v1.AppService/Get"}  # a copy reads its original's protection
     for name, handler in attached.handlers.items():
-        if (called := method(name)).roles >= CLIENTS and name not in UNCHECKED:
+        if (called := method(name)).roles >= CLIENTS and name not in filtered:
             fields = called.request.DESCRIPTOR.fields_by_name
             request = called.request(**{k: v for k, v in others.items() if k in fields})
             if isinstance(request, ExecRequest):

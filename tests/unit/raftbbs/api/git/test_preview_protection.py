@@ -128,6 +128,8 @@ async def test_a_preview_is_closed_until_its_app_has_a_release(preview, options,
 async def test_a_branch_cannot_bypass_the_protection(preview):
     await preview.release_app()
     await preview.route_app(OFFICE | STAFF)
+    other = preview.shop.call(preview.task, "AppService/Get", domain="previews", name="other")
+    assert (await refused(other)).reason is Reason.PERMISSION_DENIED
     await preview.deploy({"allow_from": ["0.0.0.0/0"]})
     assert (preview.access(), preview.row.automatic_hostname) == ("office staff", True)
     await preview.deploy({"protocol": "TLS"})

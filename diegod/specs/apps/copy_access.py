@@ -1,4 +1,4 @@
-"""Derives from an app which clients may reach its previews, and applies that to an LRP. Pure.
+"""Derives from an app which clients may reach its copies and previews, and applies that. Pure.
 
 An access limit is a list of routes without host names. Each has the protection of one path, and the
 first is that of "/". A closed route has an allow-list that no client matches, so that it retains
@@ -8,7 +8,7 @@ its options, and routers of every release enforce it.
 from collections.abc import Sequence
 from copy import deepcopy
 
-from diegod.models.network.exposure import is_public_port
+from diegod.models.network.exposure import has_automatic_hostname, is_public_port
 from diegod.models.network.route_options import is_protected, same_route
 from diegod.specs.apps.route_protection import (
     combined_protection,
@@ -16,8 +16,9 @@ from diegod.specs.apps.route_protection import (
     covers,
     serving_route,
 )
-from diegod.specs.git.attachments import is_named
+from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, Routes
+from diegod.v1.ingress_pb2 import IngressRouter
 from diegod.v1.record_pb2 import DesiredLrp
 
 #: Addresses of the discard prefix (RFC 6666). The second replaces an allow-list, so that the route
@@ -25,9 +26,14 @@ from diegod.v1.record_pb2 import DesiredLrp
 CLOSED, _CLOSED_LIST = ["100::/128"], ["100::1/128"]
 
 
-def access_limit(web: DesiredLrp, *, has_automatic_address: bool) -> Routes:
+def app_limit(
+    web: DesiredLrp | None, naming: "IngressRouter.Naming.ValueType", *, has_router_domain: bool
+) -> Routes:
     """Return the limit for an app's `web`, which may have an automatic host name or public port."""
-    by_path: dict[str, list[HttpRoute]] = {"/": []} if has_automatic_address else {}
+    if web is None or not web.ports:
+        return Routes(http=[HttpRoute(path="/", allow_from=CLOSED)])
+    is_served = has_automatic_hostname(web, naming) and (web.ports[0].public or has_router_domain)
+    by_path: dict[str, list[HttpRoute]] = {"/": []} if is_served else {}
     for route in (each for each in web.routes.http if not each.redirect_to):
         if is_protected(route) or route.port == web.ports[0].container_port:
             by_path.setdefault("/" if route.strip_prefix else _path(route), []).append(route)
@@ -41,7 +47,7 @@ def access_limit(web: DesiredLrp, *, has_automatic_address: bool) -> Routes:
 
 
 def apply_limit(lrp: LrpDefinition, limit: Routes, *, is_private_by_default: bool) -> bool:
-    """Restrict an LRP of a preview, and return whether that changed it.
+    """Restrict an LRP of a copy or a preview, and return whether that changed it.
 
     A closed route opens as far as the limit allows. No other protection is removed.
     """
@@ -61,6 +67,35 @@ def apply_limit(lrp: LrpDefinition, limit: Routes, *, is_private_by_default: boo
         if is_named(lrp) and not any(covers(x, "/") and not x.redirect_to for x in first):
             lrp.automatic_hostname = False
     return lrp != before
+
+
+def protect_copy(
+    web: LrpDefinition, config: AppConfig, previous: AppConfig, stored: Routes
+) -> None:
+    """Give a copy its original's protection. `stored`: the routes that `web` has now.
+
+    An operator's change to them remains until the original's or the manifest's protection changes.
+    A password that an operator has set always remains.
+    """
+    limit, last = config.original.protection, previous.original.protection
+    if not limit.http or (
+        stored.http and (limit, _declared(config)) == (last, _declared(previous))
+    ):
+        return
+    inherited = {"", *(x.basic_auth_secret for x in (*last.http, *previous.route_options))}
+    apply_limit(web, limit, is_private_by_default=False)
+    for old in (each for each in stored.http if each.basic_auth_secret not in inherited):
+        if route := same_route(old, web.routes):
+            route.basic_auth_secret = old.basic_auth_secret
+
+
+def is_named(lrp: LrpDefinition) -> bool:
+    """Whether a router may give the LRP an automatic host name."""
+    return lrp.automatic_hostname if lrp.HasField("automatic_hostname") else bool(lrp.ports)
+
+
+def _declared(config: AppConfig) -> list[HttpRoute]:
+    return [_combined([each], each.path) for each in config.route_options if is_protected(each)]
 
 
 def _add_paths(routes: Routes, limit: Routes) -> None:
