@@ -28,7 +28,9 @@ async def shop(shop):
     await shop.handlers["diegod.internal.v1.RingService/RegisterRouter"](router, ROUTER)
     blog = {"domain": "shop", "name": "blog"}
     await shop.call(ADMIN, "AppService/Lock", **blog, create=True)
-    await shop.call(ADMIN, "GitService/Connect", **blog, remote={"url": "https://forge.test/b"})
+    await shop.call(
+        ADMIN, "GitService/Connect", **blog, remote={"url": "https://forge.example.com/b"}
+    )
     for domain in ("shop-previews", "blog-previews", "jail"):
         change = c.SetDomainAccess(domain=domain, change={"confined": True})
         await shop.bbs.done(ADMIN, set_domain_access=change)
