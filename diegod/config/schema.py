@@ -322,10 +322,11 @@ class DownloadsSettings:
 @dataclass(frozen=True, kw_only=True)
 class NetworkSettings:
     mesh: str = setting(
-        "off",
-        rules.one_of("off", "offered", "wireguard"),
-        "encryption of service traffic from cells and routers to other machines. `wireguard`: "
-        "always encrypt. `offered`: encrypt if the other machine supports it",
+        "auto",
+        rules.one_of("auto", "off", "offered", "wireguard"),
+        "encryption of container traffic from cells and routers to other machines. `auto`: "
+        "encrypt if either machine has a public address. `wireguard`: always encrypt. `offered`: "
+        "encrypt if the other machine supports it. `off`: never encrypt",
     )
     mesh_port: int = setting(51_820, rules.port, "the UDP port for WireGuard")
     vxlan_port: int = setting(
@@ -337,7 +338,8 @@ class NetworkSettings:
         False,
         rules.boolean,
         "allow VXLAN to and from public addresses, although it has neither encryption nor "
-        "authentication. Set it on both machines, and only if you trust the network between them",
+        "authentication. The mesh mode `auto` then means `off`. Set it on all machines, and only "
+        "if you trust the network between them",
     )
     isolate_domains: bool | None = setting(
         None,

@@ -17,6 +17,7 @@ from diegod.internal.v1.ring_pb2 import (
     ReadLoadRequest,
     ReadLoginReply,
     ReadLoginRequest,
+    ReadMeshReply,
     ReadMeshRequest,
     ReadRouteUsersReply,
     ReadRouteUsersRequest,
@@ -172,17 +173,17 @@ class RingClient:
         """Return the password hashes for basic authentication that have changed."""
         return await RingApi.READ_ROUTE_USERS.call(self._client, request)
 
-    async def read_mesh(self) -> Sequence[MeshNode]:
+    async def read_mesh(self, *, lists_cells: bool) -> ReadMeshReply:
         """Return the machines of the encrypted mesh."""
-        return await self._mesh.poll()
+        return await (self._read_mesh(lists_cells=True) if lists_cells else self._mesh.poll())
 
-    async def _read_mesh(self) -> Sequence[MeshNode]:
-        reply = await RingApi.READ_MESH.call(self._client, ReadMeshRequest())
-        return reply.nodes
+    async def _read_mesh(self, *, lists_cells: bool = False) -> ReadMeshReply:
+        return await RingApi.READ_MESH.call(self._client, ReadMeshRequest(lists_cells=lists_cells))
 
     async def keep_mesh_node(self, node: MeshNode) -> None:
         """Store this machine's public key for the mesh."""
         await RingApi.KEEP_MESH_NODE.call(self._client, KeepMeshNodeRequest(node=node))
+        self._mesh.invalidate()
 
     async def report_traffic(self, request: ReportTrafficRequest) -> None:
         """Send request counts to the leader, under the method's old name if it runs 0.2."""

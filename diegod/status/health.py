@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 
 from diegod.models.cluster.alarms import fix_text
 from diegod.models.cluster.disk_hang import HANG_KIND
+from diegod.models.network.encryption import UNENCRYPTED
 from diegod.status.peer_findings import NetworkFinding
 from diegod.v1.cluster_pb2 import Alarm, GetNetworkReply, GetStatusReply
 from diegod.v1.ingress_pb2 import GetIngressReply
@@ -101,6 +102,8 @@ def is_problem(alarm: Alarm) -> bool:
 
     A summary does not: it repeats a problem of the network or of a router, which has its own entry.
     """
+    if alarm.kind == UNENCRYPTED:
+        return True
     return not (alarm.is_warning or alarm.is_summary or alarm.kind in _WARNING_KINDS)
 
 

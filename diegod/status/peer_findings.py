@@ -15,7 +15,7 @@ _NAMED_MAX = 10
 #: Causes on the reporting cell's own machine.
 _OF_REPORTER = (PeerProblem.NO_TUNNEL, PeerProblem.SUBNET_CONFLICT)
 #: What cells report if a NAT translates only one direction between them.
-_LIKE_NAT = (PeerProblem.VXLAN_BLOCKED, PeerProblem.PUBLIC_ADDRESSES)
+_LIKE_NAT = (PeerProblem.VXLAN_BLOCKED, PeerProblem.WIREGUARD_BLOCKED, PeerProblem.PUBLIC_ADDRESSES)
 _VAGUE = (PeerProblem.UNKNOWN, PeerProblem.NO_ANSWER)
 
 
@@ -206,9 +206,10 @@ def _cause_and_fix(group: _Group, ports: Mapping[tuple[int, _Machine], int]) -> 
             )
         case PeerProblem.PUBLIC_ADDRESSES:
             return (
-                "VXLAN is not authenticated, so it is not used with public addresses",
-                f'on {everyone}, set [network] mesh = "wireguard" (or, on a trusted network, '
-                "vxlan_over_public = true) and restart diegod",
+                "they have no WireGuard tunnel, and VXLAN is not used with public addresses",
+                f"on {everyone}, upgrade diegod, allow WireGuard's UDP port, and leave "
+                "network.mesh unset (or, on a trusted network, set [network] vxlan_over_public = "
+                "true and restart diegod)",
             )
         case PeerProblem.MESH_MISMATCH:
             return (

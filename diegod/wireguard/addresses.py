@@ -14,6 +14,8 @@ from diegod.models.network.host_port import join_host_port
 NETWORK = IPv4Network("248.0.0.0/6")
 #: WireGuard's overhead per packet, over IPv6.
 OVERHEAD_BYTES = 80
+#: Both sides send, so a stateful firewall such as ufw or a NAT accepts the other's packets.
+_KEEPALIVE_S = 25
 
 
 @dataclass(frozen=True)
@@ -55,6 +57,7 @@ def settings(private_key: str, port: int, peers: Iterable[Peer]) -> str:
             f"PublicKey = {peer.public_key}",
             f"Endpoint = {join_host_port(peer.ip, peer.port)}",
             f"AllowedIPs = {', '.join([f'{peer.address}/32', *peer.subnets])}",
+            f"PersistentKeepalive = {_KEEPALIVE_S}",
         ]
     return "\n".join(lines) + "\n"
 

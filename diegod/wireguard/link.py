@@ -5,13 +5,17 @@ The interface outlives the process that created it, and is found again by its na
 
 import os
 import socket
+from base64 import b64decode, b64encode
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
+
 from diegod.wireguard.addresses import OVERHEAD_BYTES, Peer, address_of, settings
 from diegod.world import background
 from diegod.world.atomic_files import write_atomically
+from diegod.world.host_sockets import has_interface
 from diegod.world.programs import ProgramResult, run_program
 
 TOOL, IN_USERSPACE = "wg", "wireguard-go"
@@ -40,28 +44,36 @@ class WireguardLink:
         return self._folder / "wireguard.key"
 
     def public_key(self) -> str:
-        """Return the public key, generating a key if there is none. Raises WireguardError."""
+        """Return the public key, generating a key if there is none. Raises WireguardError.
+
+        This does not use `wg`, which a machine needs only once it has a peer.
+        """
         try:
             private = self._key_file.read_text()
         except FileNotFoundError:
             private = self.new_key()
-        return _run([_program(TOOL), "pubkey"], private).strip()
+        try:
+            key = X25519PrivateKey.from_private_bytes(b64decode(private))
+        except ValueError:
+            raise WireguardError(f"{self._key_file} is not a key. Delete it") from None
+        return b64encode(key.public_key().public_bytes_raw()).decode()
 
     def new_key(self) -> str:
-        private = _run([_program(TOOL), "genkey"])
+        private = b64encode(X25519PrivateKey.generate().private_bytes_raw()).decode()
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        write_atomically(self._key_file, private, mode=0o600)
+        write_atomically(self._key_file, private, mode=0o600, is_shared=True)
         return private
 
     def is_up(self) -> bool:
-        return _exists(self._name)
+        return has_interface(self._name)
 
     def sync(self, peers: Sequence[Peer]) -> None:
         """Configure the interface without interrupting its connections. Raises WireguardError."""
+        tool = _program(TOOL)
         if not self.is_up():
             self._make()
         text = settings(self._key_file.read_text().strip(), self._port, peers)
-        _run([_program(TOOL), "syncconf", self._name, "/dev/stdin"], text)
+        _run([tool, "syncconf", self._name, "/dev/stdin"], text)
         ip, name = _program("ip"), self._name
         own = address_of(self.public_key())
         _run([ip, "address", "replace", f"{own}/32", "dev", name])
@@ -110,7 +122,7 @@ class WireguardLink:
 def remove(name: str) -> None:
     """Remove the interface, and stop its `wireguard-go` process if it has one."""
     background.end(IN_USERSPACE, Path(name))
-    if _exists(name) and (ip := background.find_program("ip")):
+    if has_interface(name) and (ip := background.find_program("ip")):
         with suppress(WireguardError):
             _run([ip, "link", "delete", name])
 
@@ -131,12 +143,12 @@ def path_mtu(addresses: Iterable[tuple[str, int]]) -> int:
     return min(found, default=_MTU)
 
 
-def _exists(name: str) -> bool:
-    """Whether the interface exists, according to the kernel.
-
-    Under `nsenter --net`, /sys/class/net shows another network namespace.
-    """
-    return any(found == name for _, found in socket.if_nameindex())
+def is_own_address(ip: str) -> bool:
+    family = socket.AF_INET6 if ":" in ip else socket.AF_INET
+    with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
+        probe.connect((ip, _DISCARD_PORT))  # this sends no packet
+        return bool(probe.getsockname()[0] == ip)
+    return False
 
 
 def _program(name: str) -> str:

@@ -1,7 +1,6 @@
 """Follows the tutorial word for word, from three bare servers to the recovery of a database."""
 
 import re
-import shutil
 import time
 from contextlib import ExitStack
 
@@ -49,8 +48,6 @@ def rent_servers(stack, site, cloud, directory):
         cloud.publish(server, ADDRESSES[server.name])
         add_settings(server, settings)
         server.run(f"echo {GATEWAY} acme.test >> /etc/hosts")
-        # Debian's kernel has WireGuard, but that of the test's host may not.
-        shutil.copy(shutil.which("wireguard-go"), server.path("/usr/local/bin"))
     cloud.laptop.run("echo cacert=/mnt/shared/pebble/root.pem > .curlrc")
 
 

@@ -10,6 +10,7 @@ from enum import Enum
 from functools import cached_property
 from ipaddress import IPv4Network, ip_address
 
+from diegod.models.network.encryption import is_public
 from diegod.models.network.feed_rows import routed_subnets
 from diegod.v1.record_pb2 import NetworkNode, PeerProblem
 
@@ -96,8 +97,10 @@ def choose_path(own: NetworkNode, own_ip: str, path: PeerPath) -> PeerPath:
 
 def _mesh_obstacle(own: NetworkNode, path: PeerPath) -> "PeerProblem.Cause.ValueType | None":
     modes = {own.mesh, path.node.mesh}
-    if NetworkNode.REQUIRED not in modes or (path.ports_ip and path.is_meshed):
+    if path.ports_ip and path.is_meshed:
         return None
+    if NetworkNode.REQUIRED not in modes:  # the mode `auto` withholds a public peer's address
+        return PeerProblem.WIREGUARD_BLOCKED if path.is_meshed else None
     return PeerProblem.MESH_MISMATCH if NetworkNode.OFF in modes else PeerProblem.WIREGUARD_BLOCKED
 
 
@@ -108,12 +111,11 @@ def _with_vxlan(own: NetworkNode, own_ip: str, path: PeerPath) -> PeerPath:
     if not own_ip or not path.ip:
         detail = f"cannot resolve {peer.host if own_ip else own.host}"
         return replace(path, obstacle=PeerProblem.NO_TUNNEL, detail=detail)
-    here, there = ip_address(own_ip), ip_address(path.ip)
-    if here.version != there.version:
+    if ip_address(own_ip).version != ip_address(path.ip).version:
         detail = f"{own_ip} and {path.ip} are not of the same IP version"
         return replace(path, obstacle=PeerProblem.NO_TUNNEL, detail=detail)
-    is_public = here.is_global or there.is_global
-    if is_public and not (own.vxlan_over_public and peer.vxlan_over_public):
+    has_consent = own.vxlan_over_public and peer.vxlan_over_public
+    if (is_public(own_ip) or is_public(path.ip)) and not has_consent:
         return replace(path, obstacle=PeerProblem.PUBLIC_ADDRESSES)
     return replace(path, tunnel=Tunnel.VXLAN, accepts_vxlan=True)
 

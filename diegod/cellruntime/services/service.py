@@ -119,6 +119,10 @@ class CellServices:
     def is_open(self) -> bool:
         return self._network.is_active or self._proxy.is_open
 
+    @property
+    def probes_tunnels(self) -> bool:
+        return self._network.is_active
+
     def is_container(self, address: IPv4Address) -> bool:
         """Whether the address belongs to a container in the cluster network."""
         return self._network.is_container(address)

@@ -21,6 +21,7 @@ from diegod.config.cluster_changes import change_problems
 from diegod.config.cluster_keys import MESH, cluster_key, is_file_key
 from diegod.models.errors import Problem
 from diegod.models.limits import SETTING_BYTES_MAX
+from diegod.models.network.encryption import AUTO
 from diegod.models.network.workload_names import name_of
 from diegod.models.settings.keys import DASHBOARD_HOST, GRANTS
 from diegod.models.settings.needed_grants import missing_grants, needed_grants
@@ -124,7 +125,7 @@ async def set_setting(
     schedule and the retention of `diegod backup`.
 
     Examples:
-        # Encrypt the traffic between machines
+        # Also encrypt container traffic between private addresses
         diegod config set network.mesh wireguard
 
         # Read alert addresses from a file, so that no password is in the shell's history
@@ -207,7 +208,7 @@ async def unset_setting(
     _require_valid(change_problems(key, domain, cells or (), values or (), is_set=False))
     async with session.client() as client:
         if key == MESH:
-            await offer_mesh_first(session, client, "off", wait_s)
+            await offer_mesh_first(session, client, AUTO, wait_s)
         await client.settings.unset(
             key, values or (), domain=domain, cell_ids=cells or (), cause="diegod config unset"
         )

@@ -12,6 +12,7 @@ from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.config.default_file import DEFAULT_FILE
+from diegod.models.cluster.alarms import alarm_text
 from diegod.security.errors import SecurityError
 from diegod.security.hosts import split_address
 from diegod.world.text_files import TextError, bounded, pasted, read_bytes
@@ -100,6 +101,9 @@ async def join(
     never leave it. On a host with systemd, the command starts the services and returns when the
     machine is ready to run containers.
 
+    Container traffic to and from public addresses uses WireGuard. The command fails if a handshake
+    does, for example because UDP port 51820 is closed.
+
     If the machine is already in the cluster, a token for only the role router gives it a router
     certificate.
 
@@ -111,6 +115,7 @@ async def join(
     """
     from diegod.node.setup import joining, new_certificates, router_certificate
     from diegod.node.setup.machine_files import Machine, own_host, own_name
+    from diegod.node.setup.mesh_check import check_mesh
     from diegod.process.statuses import StartError
     from diegod.security.tokens import decode
     from diegod.world import RandomIds
@@ -146,7 +151,16 @@ async def join(
         _tell(session, machine, joined)
         if "bbs" in machine.roles:
             await _make_store(session, address, joined)
+        fault = await check_mesh(joined.settings, session.clock, ids)
         await start(session, machine.config, joined.settings, wait_s)
+        if fault:
+            raise CliError(
+                f"{machine.node_id} has joined, but WireGuard does not work. It connects "
+                "automatically once that is fixed. To allow plain text instead: diegod config set "
+                "network.mesh off",
+                FAILED,
+                [alarm_text(fault)],
+            )
     except StartError as error:
         raise CliError(error.message, error.status) from None
     except OSError as error:

@@ -16,6 +16,7 @@ from diegod.cli.remote.ssh_flags import SshFlags
 from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.config.schema import BbsSettings, BrainSettings, CellSettings
+from diegod.models.network.encryption import is_public
 from diegod.models.network.feed_rows import routed_subnets
 from diegod.models.network.host_port import translated
 from diegod.models.network.peer_problems import is_intended
@@ -81,7 +82,8 @@ class JoinPaths:
         self._require_open(report)
         if not report.blocked:
             self.session.say(f"warning: an earlier release cannot test the paths to {name}")
-        if any(_HOST_PORT in each for each in report.blocked.values()):
+        is_blocked = any(_HOST_PORT in each for each in report.blocked.values())
+        if is_blocked and not is_public(report.host):  # otherwise routers use WireGuard
             self.session.say(
                 f"warning: routers need TCP ports {CellSettings.host_ports} of {name}, which are "
                 "blocked. The cell opens them in ufw, but not in the provider's firewall"
@@ -140,7 +142,7 @@ class JoinPaths:
         if len(machines) > 1:
             raise CliError(
                 f"{what}. Connect the two networks, or move the cluster to its public addresses "
-                "with the commands above, after: diegod config set network.mesh wireguard",
+                "with the commands above",
                 REFUSED,
                 [f"on {name}: {' '.join(each)}" for name, each in commands.items()],
             )

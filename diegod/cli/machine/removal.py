@@ -10,6 +10,7 @@ from diegod.cli.remote.addresses import forget
 from diegod.cli.terminal.asking import is_agreed
 from diegod.cli.terminal.errors import FAILED, NOT_FOUND, CliError
 from diegod.cli.terminal.session import Session
+from diegod.models.validation.secret_rules import MESH
 from diegod.v1.cell_pb2 import CellStatus, ControlCellRequest
 from diegod.v1.machine_pb2 import MachineToken
 from diegod.v1.record_pb2 import Cell
@@ -45,6 +46,8 @@ async def put_out(session: Session, client: "Client", name: str, *, yes: bool) -
         await client.members.remove(name)
         session.say(f"member {name} removed")
     await client.machines.remove(name, _CAUSE)
+    if any(each.name == name for each in await client.secrets.list(domain=MESH)):
+        await client.secrets.remove(name, domain=MESH, cause=_CAUSE)  # its WireGuard key
     await forget(session, client, name)
     if cell is not None:
         await _remove_cell(session, client, name)

@@ -7,8 +7,11 @@ from typing import TYPE_CHECKING
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.session import Session
 from diegod.config.cluster_keys import MESH, cluster_key
+from diegod.models.network.encryption import AUTO, OFF, OFFERED, WIREGUARD, WIREGUARD_BLOCKED
 from diegod.v1.record_pb2 import NetworkNode
 from diegod.v1.setting_pb2 import RoleSettings
+from diegod.views.cluster_health import read_health
+from diegod.views.handshakes import await_handshakes
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -16,9 +19,8 @@ if TYPE_CHECKING:
 _POLL_S = 0.3
 #: A new leader has the reports of all running roles after this time.
 _REPORT_S = 8.0
-#: Machines read the WireGuard keys of the others every 3 s, and then need a handshake.
-_HANDSHAKE_S = 8.0
 _NAMES_MAX = 10
+_CAUSE = "diegod config set"
 
 
 async def wait_until_applied(session: Session, client: "Client", key: str, wait_s: float) -> None:
@@ -41,22 +43,37 @@ async def wait_until_applied(session: Session, client: "Client", key: str, wait_
 async def offer_mesh_first(session: Session, client: "Client", mesh: str, wait_s: float) -> None:
     """Set the mesh to "offered" before switching it on or off.
 
-    Machines with "off" and with "wireguard" cannot reach each other. "offered" reaches both.
+    Machines with "off" and with "wireguard" cannot reach each other. "offered" reaches both. On a
+    private network, "auto" is like "off".
     """
-    opposite = {"wireguard": NetworkNode.OFF, "off": NetworkNode.REQUIRED}.get(mesh)
+    required = NetworkNode.REQUIRED
+    opposite = {WIREGUARD: NetworkNode.OFF, OFF: required, AUTO: required}.get(mesh)
     nodes = [each for each in (await client.network()).nodes if not each.HasField("removed_at")]
     stored = [value for row in await client.settings.list(MESH) for value in row.values]
-    is_unchanged = stored == [f'"{mesh}"'] or (mesh == "off" and not stored)
+    is_unchanged = stored == [f'"{mesh}"'] or (mesh == AUTO and not stored)
     if not wait_s or is_unchanged or all(each.mesh != opposite for each in nodes):
         return
+    if mesh == WIREGUARD:  # with "offered", these machines would send plain text
+        found = (await read_health(client)).problems
+        _require_none("is unchanged", [e.line for e in found if e.kind == WIREGUARD_BLOCKED])
     session.say(f'{MESH}: set to "offered" first, so that the machines stay connected')
-    await client.settings.set(MESH, ["offered"], cause="diegod config set")
+    await client.settings.set(MESH, [OFFERED], cause=_CAUSE)
     try:
         await wait_until_applied(session, client, MESH, wait_s)
+        missing = await await_handshakes(session.patient(client), session.clock, wait_s)
+        problems = missing if mesh == WIREGUARD else []
     except CliError as error:
-        message = f'{MESH} remains "offered". Fix these machines, and repeat the command'
-        raise CliError(message, FAILED, error.details) from None
-    await asyncio.sleep(_HANDSHAKE_S)
+        problems = [*error.details]
+    if problems and stored in ([], [f'"{AUTO}"']):  # "offered" would not protect a new machine
+        await client.settings.unset(MESH, cause=_CAUSE)
+        _require_none(f'remains "{AUTO}"', problems)
+    _require_none(f'remains "{OFFERED}"', problems)
+
+
+def _require_none(state: str, problems: Sequence[str]) -> None:
+    if problems:
+        message = f"{MESH} {state}. Fix these machines, and repeat the command"
+        raise CliError(message, FAILED, problems)
 
 
 def _report(session: Session, key: str, roles: Sequence[RoleSettings]) -> None:

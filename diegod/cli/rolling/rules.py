@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 from diegod.cli.remote.inventory import ClusterMachine
+from diegod.models.network.encryption import UNENCRYPTED
 from diegod.status.health import ClusterHealth
 from diegod.v1.cluster_pb2 import GetBbsStatusReply, GetStatusReply
 from diegod.v1.record_pb2 import ActualLrp
@@ -50,9 +51,10 @@ def obstacles(
     """Return the problems that block the next machine.
 
     `before` is the status from before the last machine was upgraded. One domain's database must not
-    block the upgrade of the cluster.
+    block the upgrade of the cluster. Nor must unencrypted traffic, which an upgrade can fix.
     """
-    ignored = {*ignored, *(each.kind for each in health.status.bbs.known_alarms if each.domain)}
+    of_domains = (each.kind for each in health.status.bbs.known_alarms if each.domain)
+    ignored = {*ignored, *of_domains, UNENCRYPTED}
     found = [UpgradeObstacle(each.kind, each.line) for each in health.problems]
     found += _lost_instances(health.status, before)
     return [each for each in found if each.kind not in ignored]

@@ -18,6 +18,7 @@ from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.upgrade.check import cluster_findings
+from diegod.cli.upgrade.encryption import await_encryption
 from diegod.cli.upgrade.findings import NOTE, REFUSES
 from diegod.cli.upgrade.group import app
 from diegod.cli.upgrade.packages import replacement_of_this_program, run_unpacked
@@ -62,7 +63,8 @@ async def run(
     Checks every machine first. Then upgrades the BBS followers, the leader, the cells and the
     routers, and waits for health after each. Stops at the first problem; run it again to continue.
     Containers keep running, except that each replicated volume first moves off the machine, which
-    restarts its instances.
+    restarts its instances. Afterwards, container traffic between public addresses changes to
+    WireGuard, and the command reports the machines that cannot use it.
 
     Examples:
         # Upgrade the cluster to the version of this client
@@ -87,7 +89,8 @@ async def run(
             wait_s=wait_s,
         )
         try:
-            pending = await upgrade.prepare(await _check_cluster(upgrade))
+            health = await _check_cluster(upgrade)
+            pending = await upgrade.prepare(health)
             _print_plan(upgrade, pending)
             if pending and not dry_run:
                 await _confirm_and_run(upgrade, yes=yes)
@@ -95,6 +98,7 @@ async def run(
                 from diegod.deploy.git.poller import update_pollers  # slow to import
 
                 await update_pollers(session, client)
+                await await_encryption(session, client, health, wait_s)
         finally:
             await upgrade.remove_copies()
     return DONE

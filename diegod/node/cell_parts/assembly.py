@@ -155,7 +155,7 @@ class AssembledCell:
     def _add_agent(self, backends: Mapping[str, ContainerBackend]) -> None:
         settings, data, clock = self.settings, self.data, self.clock
         self._actions = make_actions(settings, data, clock, _in_thread, self.bbs)
-        self.mesh = make_mesh(settings, self.bbs)
+        self.mesh = make_mesh(settings, self.bbs, data)
         self.services = make_services(settings, self.owner, data, self.bbs, self.mesh, clock)
         self._traffic = TrafficReports(self.bbs, self.services.requests, from_outside=False)
         self._described, protected = described_cell(settings), own_paths(settings, backends)
@@ -259,6 +259,8 @@ class AssembledCell:
             probe.problem,
         )
         self.alarms = alarms = NodeAlarms(self.bbs)
+        if mesh := self.mesh:
+            alarms.add_source(lambda: mesh.alarms(probes_tunnels=self.services.probes_tunnels))
         alarms.add_source(
             lambda: (
                 [*probe.alarms()]

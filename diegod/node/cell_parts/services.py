@@ -23,7 +23,7 @@ from diegod.wireguard.mesh import Mesh
 from diegod.world import Clock
 
 _LEDGER_FILE = "addresses.json"
-_MESH = {"off": NetworkNode.OFF, "offered": NetworkNode.OFFERED, "wireguard": NetworkNode.REQUIRED}
+_MESH = {"offered": NetworkNode.OFFERED, "wireguard": NetworkNode.REQUIRED}
 
 
 def make_services(
@@ -53,7 +53,7 @@ def remove_services(settings: Settings, owner: Owner) -> None:
 
 def _node(settings: Settings) -> NetworkNode:
     network, cell = settings.network, settings.cell
-    mesh = _MESH[network.mesh]
+    mesh = _MESH.get(network.mesh, NetworkNode.OFF)  # `auto` is decided for each peer
     return NetworkNode(
         cell_id=settings.node.id,
         host=settings.node.advertise or settings.node.bind,

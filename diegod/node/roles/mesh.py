@@ -1,6 +1,7 @@
-"""Sets up a machine's WireGuard mesh, if enabled, and routes service traffic through it."""
+"""Sets up a machine's WireGuard mesh, and routes service traffic through it."""
 
 import hashlib
+import os
 import socket
 from collections.abc import AsyncIterator
 from contextlib import suppress
@@ -8,25 +9,34 @@ from pathlib import Path
 
 from diegod.config.schema import Settings
 from diegod.internal.v1.ring_pb2 import WatchServicesReply
+from diegod.models.network.encryption import AUTO, OFF, WIREGUARD
+from diegod.process.endpoints import endpoints_file
 from diegod.rpc.ring import RingClient
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.wireguard import link
 from diegod.wireguard.mesh import Mesh, MeshPlace
+from diegod.wireguard.plain_hosts import PlainHosts
 from diegod.world import Ids
 from diegod.world.own_address import replacement_of
 
 
-def make_mesh(settings: Settings, bbs: RingClient) -> Mesh | None:
-    """Create the mesh, or return None if it is disabled.
+def make_mesh(settings: Settings, bbs: RingClient, role_data: Path) -> Mesh | None:
+    """Create the mesh, or return None if it is disabled. `role_data`: the role's data directory.
 
     Roles with the same settings on one machine share it.
     """
     network, node = settings.network, settings.node
-    if network.mesh == "off":
+    # This is checked first, because another role writes the two files in the opposite order.
+    has_run = os.path.exists(endpoints_file(role_data))
+    plain = PlainHosts(Path(node.data_dir))
+    if network.mesh == OFF or (network.mesh == AUTO and network.vxlan_over_public):
+        plain.reset()
         return None
+    if network.mesh == WIREGUARD or (plain.hosts is None and not has_run):
+        plain.retain(())
     interface = link.WireguardLink(interface_name(settings), Path(node.data_dir), network.mesh_port)
-    place = MeshPlace(node.advertise or node.bind, network.mesh_port, network.mesh == "wireguard")
-    return Mesh(bbs, interface, place, _ip_of)
+    place = MeshPlace(node.advertise or node.bind, network.mesh_port, network.mesh)
+    return Mesh(bbs, interface, place, _ip_of, plain)
 
 
 def feed_of(
@@ -70,7 +80,7 @@ class _AfterMesh:
 
     async def watch_services(self, from_revision: int) -> AsyncIterator[WatchServicesReply]:
         if self._mesh is not None:
-            await self._mesh.settled.wait()
+            await self._mesh.settle()
         async for reply in self._bbs.watch_services(from_revision, for_cell=self._for_cell):
             yield reply
 

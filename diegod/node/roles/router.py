@@ -74,7 +74,9 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
     alarms.add_source(RebootWatch("router", settings, clock).alarms)
     disk = DiskProbe(endpoints_file(data))
     alarms.add_source(disk.alarms)
-    mesh = make_mesh(settings, bbs)
+    mesh = make_mesh(settings, bbs, data)
+    if mesh is not None:
+        alarms.add_source(mesh.alarms)
     feed = feed_of(bbs, mesh, own_host=settings.node.advertise)
     router = make_router(settings, feed, bbs, clock)
     add_floating_addresses(router, settings, router_directory(settings), alarms)

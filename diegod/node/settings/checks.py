@@ -29,7 +29,7 @@ def start_problems(role: str, settings: Settings) -> list[tuple[KeyPath, str]]:
 def missing_programs(role: str, settings: Settings) -> dict[str, str]:
     """Return problems by key. These values still apply: traffic must not become unencrypted."""
     needed = {}
-    if role in ("cell", "router") and settings.network.mesh != "off":
+    if role in ("cell", "router") and settings.network.mesh in ("offered", "wireguard"):
         needed[MESH] = ("wg", "wireguard-tools wireguard-go")
     if runs_router(role, settings) and settings.router.acme.email:
         needed["router.acme.email"] = ("lego", "lego")

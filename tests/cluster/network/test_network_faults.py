@@ -108,7 +108,8 @@ def test_public_addresses_need_consent_and_the_mtu_follows_the_host(terminal: Te
         for machine in made:
             machine.run("ip", "link", "set", "eth0", "mtu", "1400")
         with captured(made[1]) as packets:
-            site = stack.enter_context(site_on(terminal, made))
+            plain = {cell: {"network": {"mesh": "off"}} for cell in ("cell-1", "cell-2")}
+            site = stack.enter_context(site_on(terminal, made, plain))
             echo = stack.enter_context(echo_service(site))
             until("status", lambda: _lines(echo, "status", "vxlan_over_public"), 30)
             consent = {"network": {"vxlan_over_public": True}}

@@ -122,4 +122,4 @@ def test_a_machine_with_another_proxy_gets_no_haproxy(machine):
 def test_damaged_saved_values_are_ignored(machine, content):
     file = machine("", {})
     file.with_name("cluster-settings.brain.json").write_bytes(content)
-    assert load_settings(file, {}).settings.network.mesh == "off"
+    assert load_settings(file, {}).settings.network.mesh == "auto"

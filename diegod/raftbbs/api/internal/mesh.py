@@ -11,12 +11,14 @@ from diegod.internal.v1 import ring_pb2 as api
 from diegod.internal.v1.command_pb2 import StoredSecret
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.network.feed_rows import routed_subnets
+from diegod.models.network.host_port import host_of
 from diegod.models.validation.secret_rules import MESH
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
+from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.resources.secrets import secret_key
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
-from diegod.v1.record_pb2 import NetworkNode
+from diegod.v1.record_pb2 import Cell, NetworkNode
 
 _SERVICE = "diegod.internal.v1.RingService"
 _KEY_CHARACTERS = 44
@@ -34,10 +36,14 @@ class MeshService:
         with self._handle.state() as state:
             stored = state.scan(StoredSecret, secret_key(MESH, ""))
             nodes = [_node(each.versions[-1]) for each in stored if each.versions]
-            subnets = _subnets_by_host(state.scan(NetworkNode))
+            subnets = _subnets_by_host(state.scan(NetworkNode) if nodes else ())
+            lists_cells = (nodes or request.lists_cells) and state.cluster_format() >= FORMAT_8
+            cells = [*state.scan(Cell)] if lists_cells else []
         reply = api.ReadMeshReply(nodes=[each for each in nodes if each is not None])
         for node in reply.nodes:
             node.subnets.extend(subnets.get(node.host, ()))
+        for cell in cells:
+            reply.cell_hosts[host_of(cell.address)] |= cell.state == Cell.PRESENT
         return reply
 
     async def keep(

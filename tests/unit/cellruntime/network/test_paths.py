@@ -14,6 +14,7 @@ MESH_IP = "248.0.0.2"
     ("own", "peer", "ports_ip", "tunnel", "obstacle", "accepts_vxlan"),
     [
         (OFF, OFF, None, Tunnel.VXLAN, None, True),
+        (OFF, OFF, "", Tunnel.NONE, PeerProblem.WIREGUARD_BLOCKED, False),  # in the mode auto
         (OFFERED, OFF, None, Tunnel.VXLAN, None, True),
         (OFFERED, OFFERED, None, Tunnel.VXLAN, None, True),  # before the first handshake
         (OFFERED, OFFERED, MESH_IP, Tunnel.WIREGUARD, None, True),
