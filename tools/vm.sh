@@ -19,7 +19,7 @@ TARGET=.cache/vm/$ARCHITECTURE
 PACKAGES=linux-image-cloud-$ARCHITECTURE,initramfs-tools,systemd-sysv,udev,dbus,procps,ca-certificates
 PACKAGES=$PACKAGES,python3,runc,conmon,tini,busybox-static,bash-static,nftables,iproute2
 PACKAGES=$PACKAGES,conntrack,skopeo,umoci,haproxy,dnsmasq-base,restic,btrfs-progs,lego
-PACKAGES=$PACKAGES,wireguard-tools,crun,apparmor,qemu-guest-agent
+PACKAGES=$PACKAGES,wireguard-tools,wireguard-go,crun,apparmor,qemu-guest-agent
 
 fail() {
     echo "set-up: $*" >&2

@@ -12,9 +12,11 @@ def handshake_alarm(
     kind: str, hosts: Sequence[str], keyed: Collection[str], port: int, error: str
 ) -> Alarm:
     """`keyed`: the hosts that have a key. `error`: why this machine has no interface, or ""."""
+    is_blocked = kind == WIREGUARD_BLOCKED
     if error:
         why, fix = error, ""
     elif keyless := [each for each in hosts if each not in keyed]:
+        kind = "mesh_mismatch" if is_blocked else kind
         why = f"there is no WireGuard key for {_named(keyless)}"
         fix = (
             "upgrade diegod there, and remove network.mesh and network.vxlan_over_public from its "
@@ -26,7 +28,6 @@ def handshake_alarm(
             f"allow UDP port {port} between the machines, also in the provider's firewall, and "
             "check that each has the packages wireguard-tools and wireguard-go"
         )
-    is_blocked = kind == WIREGUARD_BLOCKED
     result = "blocked" if is_blocked else "not encrypted"
     what = f"container traffic to {_named(hosts)} is {result}: {why}"
     # Clients of release 0.6 stop an upgrade at any alarm that is not a warning.

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.session import Session
 from diegod.config.cluster_keys import MESH, cluster_key
-from diegod.models.network.encryption import AUTO, OFF, OFFERED, WIREGUARD, WIREGUARD_BLOCKED
+from diegod.models.network.encryption import AUTO, OFFERED, WIREGUARD, WIREGUARD_BLOCKED
 from diegod.v1.record_pb2 import NetworkNode
 from diegod.v1.setting_pb2 import RoleSettings
 from diegod.views.cluster_health import read_health
@@ -46,12 +46,11 @@ async def offer_mesh_first(session: Session, client: "Client", mesh: str, wait_s
     Machines with "off" and with "wireguard" cannot reach each other. "offered" reaches both. On a
     private network, "auto" is like "off".
     """
-    required = NetworkNode.REQUIRED
-    opposite = {WIREGUARD: NetworkNode.OFF, OFF: required, AUTO: required}.get(mesh)
     nodes = [each for each in (await client.network()).nodes if not each.HasField("removed_at")]
     stored = [value for row in await client.settings.list(MESH) for value in row.values]
     is_unchanged = stored == [f'"{mesh}"'] or (mesh == AUTO and not stored)
-    if not wait_s or is_unchanged or all(each.mesh != opposite for each in nodes):
+    has_opposite = any((each.mesh == NetworkNode.REQUIRED) != (mesh == WIREGUARD) for each in nodes)
+    if not wait_s or is_unchanged or mesh == OFFERED or not has_opposite:
         return
     if mesh == WIREGUARD:  # with "offered", these machines would send plain text
         found = (await read_health(client)).problems

@@ -207,6 +207,7 @@ install_pip() {
 
 install_upgrade() {
     lock
+    install_missing wireguard-tools # without its recommendation, which is a kernel
     apt_install --no-remove "$package"
     report_plugins
 }

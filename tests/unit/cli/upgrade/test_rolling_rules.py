@@ -68,6 +68,13 @@ def test_only_newly_missing_instances_stop_an_upgrade():
     assert kinds(status("++-", short="b"), status(), ["instances"]) == ["member_disconnected"]
 
 
+def test_unencrypted_traffic_fails_the_health_check_but_stops_no_upgrade():
+    now = status()
+    now.bbs.known_alarms.add(kind="unencrypted", is_warning=True)
+    assert [each.kind for each in ClusterHealth(now).problems] == ["unencrypted"]
+    assert obstacles(ClusterHealth(now), now, ()) == []
+
+
 @pytest.mark.parametrize(
     ("failing", "kinds", "elapsed_s"),
     [((), [], 30), ((0, 20), [], 50), (range(0, 999, 25), ["fault"], 100)],

@@ -26,3 +26,16 @@ async def test_a_machine_can_publish_only_its_own_public_key(tmp_path: Path) -> 
             save = SaveSecret(domain=domain, name=name, values={"a": b"b"})
             [outcome] = await bbs.member.submit([Command(by=str(C1), save_secret=save)])
             assert outcome.reason == Reason.PERMISSION_DENIED, domain
+
+
+async def test_the_cells_are_listed_only_on_request_until_a_machine_has_a_key(tmp_path) -> None:
+    async with running(tmp_path / "m1") as bbs:
+        service = MeshService(MemberHandle(bbs.member))
+        await bbs.in_latest_format()
+        await bbs.with_cell(C1, "[2a00::1]:1801")
+        assert not (await service.read(ReadMeshRequest(), C2)).cell_hosts
+        listed = await service.read(ReadMeshRequest(lists_cells=True), C2)
+        assert dict(listed.cell_hosts) == {"2a00::1": True}
+        node = MeshNode(public_key=KEY, host="2a00::1", port=51820)
+        await service.keep(KeepMeshNodeRequest(node=node), C1)
+        assert (await service.read(ReadMeshRequest(), C2)).cell_hosts == listed.cell_hosts
