@@ -20,7 +20,11 @@ from tests.packages.releases import FORMAT_7_COMMIT, package_of
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
-WEB = "diegod lrp run web --on m2 --port 8080 --check http:8080 --publish 80:8080 -- httpd -f -p 8080 -h /www"  # noqa: E501
+#: The volume places the only instance on m2.
+WEB = (
+    "diegod volume create web --size 8 --cell m2; diegod lrp run web --mount source=web,target=/v "
+    "--port 8080 --check http:8080 --publish 80:8080 -- httpd -f -p 8080 -h /www"
+)
 WALL = "table ip wall { chain in { type filter hook input priority 0; udp dport 51820 drop; }; }"
 OPEN = "nft delete table ip wall"
 
@@ -118,6 +122,7 @@ def test_an_upgrade_converts_each_pair_as_soon_as_it_can(site, package, tmp_path
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     clients = [visitor.start(f"python3 client.py {e.address} 80 0.05", **pipes) for e in (m1, r3)]
 
+    m1.run(f"echo {r3.address} r3 >> /etc/hosts; ssh-keyscan r3 >> .ssh/known_hosts")
     printed = m1.run("diegod upgrade run -y diegod_*.deb --stable-for 3s", timeout_s=900).stderr
     print(printed)
     assert f"upgraded to {__version__}" in printed

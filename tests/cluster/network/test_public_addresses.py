@@ -43,7 +43,17 @@ def leaks(packets):
 
 def start_shop(site):
     """Run a routed service on the second machine only."""
-    words = ("--on", "cell-2", "-p", "8080", "--check", "tcp:8080", "--route", "shop.test")
+    site.run("volume", "create", "shop", "--size-mb", "8", "--cell", "cell-2")
+    words = (
+        "--mount",
+        "source=shop,target=/data",
+        "-p",
+        "8080",
+        "--check",
+        "tcp:8080",
+        "--route",
+        "shop.test",
+    )
     site.run("lrp", "run", "shop", *words, "-e", "KIND=page", "--", "sh", "-c", SHOP)
 
 
