@@ -10,5 +10,5 @@ def test_public_machines_without_wireguard_get_the_fix():
         cell_id="m2", peer_cell_id="m1", cause="PUBLIC_ADDRESSES", uses_host_ports=True
     )
     assert "containers on m2 cannot" in tunnel_warning("shop", "m1", network)
-    assert 'mesh = "wireguard"' in tunnel_warning("shop", "m2", network)
+    assert "allow WireGuard's UDP port" in tunnel_warning("shop", "m2", network)
     assert tunnel_warning("shop", "m3", network) == ""
