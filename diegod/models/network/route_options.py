@@ -8,6 +8,8 @@ from diegod.v1.definition_pb2 import HttpRoute, Routes
 _NOT_OPTIONS = ("hostname", "path", "port", "https_redirect_when_certified")
 #: The options that restrict who may use a route.
 PROTECTION = ("basic_auth_secret", "allow_from")
+#: The allow-list entry of a closed route. It is in the discard prefix, so no client has it.
+NO_CLIENT = "100::/128"
 
 
 def option_fields(route: HttpRoute) -> list[str]:

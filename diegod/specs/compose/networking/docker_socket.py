@@ -3,15 +3,17 @@
 import posixpath
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
 
 from diegod.models.network.host_names import ascii_hostname
 from diegod.models.network.network_modes import can_have_ports
-from diegod.models.network.route_options import same_route
+from diegod.models.network.route_options import NO_CLIENT, is_protected, same_route
 from diegod.models.network.routes import wildcard_problem
 from diegod.models.validation import admission
 from diegod.specs.compose.files.parts import ComposePart, ComposeText
-from diegod.specs.compose.networking.proxy_labels import ProxyRoute, proxy_routes
-from diegod.specs.compose.networking.traefik_options import Flag
+from diegod.specs.compose.networking.proxy_labels import SharedSettings, proxy_routes
+from diegod.specs.compose.networking.proxy_route import ProxyRoute
+from diegod.specs.compose.networking.traefik_options import Flag, protects
 from diegod.specs.compose.service import ComposeService, DockerUse
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition
 
@@ -113,10 +115,15 @@ def report_proxy_routes(services: Mapping[str, ComposeService], selected: Collec
     more reachable under Docker.
     """
     has_proxy = any(_is_proxy(services[name]) for name in selected if name in services)
-    shared = {name: value for each in services.values() for name, value in each.labels.items()}
+    shared = SharedSettings()
+    for service in services.values():
+        shared.add_labels(service.labels)
+        if _is_proxy(service):
+            shared.add_proxy(service)
     for service in services.values():
         found = proxy_routes(service.labels, service.definition.environment_variables, shared)
-        found.routes = [each for each in found.routes if not _is_declared(each, service)]
+        _report_open_routes(service, found.routes)
+        found.routes = [each for each in found.routes if _declared(each, service) is None]
         if not (found.routes or found.lost) or service.log.refuses(service.path):
             continue
         lrp = _receiver(service, services)
@@ -127,6 +134,7 @@ def report_proxy_routes(services: Mapping[str, ComposeService], selected: Collec
             sentences.append(f"A route cannot express {'; '.join(lost)}")
         if lrp is not None and (usable := {each: flag for each, flag in flags if flag}):
             _declare_ports(lrp, [each.port for each in usable])
+            sentences += _closing_hints(service.around.options.cli, usable)
             sentences += _secret_hints(service.around.options.cli, lrp, usable)
             command = " && ".join(_commands(service.around.options.cli, lrp, usable))
             sentences.append(f"To use diegod's router, deploy and then run: {command}")
@@ -138,20 +146,52 @@ def _described(route: ProxyRoute) -> str:
     return route.host + route.path if route.host else f"the path {route.path} of every host name"
 
 
-def _is_declared(route: ProxyRoute, service: ComposeService) -> bool:
-    """Whether `x-diegod` already has this route."""
-    lrp, wanted = (
-        service.definition,
-        HttpRoute(hostname=ascii_hostname(route.host), path=route.path),
-    )
-    return isinstance(lrp, LrpDefinition) and same_route(wanted, lrp.routes) is not None
+def _declared(route: ProxyRoute, service: ComposeService) -> HttpRoute | None:
+    """Return the route if `x-diegod` already has it."""
+    lrp = service.definition
+    wanted = HttpRoute(hostname=ascii_hostname(route.host), path=route.path)
+    return same_route(wanted, lrp.routes) if isinstance(lrp, LrpDefinition) else None
+
+
+def _report_open_routes(service: ComposeService, routes: Iterable[ProxyRoute]) -> None:
+    """Report each protected route of the proxy that `x-diegod` serves without protection."""
+    for route in (each for each in routes if each.closed_by or protects(each.options)):
+        path = route.path.rstrip("/")
+        prefixes = (path.rsplit("/", count)[0] for count in range(path.count("/") + 1))
+        declared = (_declared(replace(route, path=each), service) for each in prefixes)
+        if (nearest := next(filter(None, declared), None)) and not is_protected(nearest):
+            why = (
+                f"{_described(route)} is open, but {route.closed_by or 'a setting of the proxy'} "
+                "protects it under Docker: give it a route with `basic_auth` or `allow_from`, or "
+                "remove that setting"
+            )
+            service.changed(service.fields.members["x-diegod"], "x-diegod", why, breaking=True)
+
+
+def _options(route: ProxyRoute) -> tuple[Flag, ...]:
+    if not route.closed_by:
+        return route.options
+    others = (each for each in route.options if each[0] != "--allow-from")
+    return *others, ("--unset", "allow-from"), ("--allow-from", NO_CLIENT)
+
+
+def _closing_hints(cli: str, routes: Iterable[ProxyRoute]) -> Iterator[str]:
+    for route in (each for each in routes if each.closed_by):
+        name = shlex.quote(ascii_hostname(route.host) + route.path.rstrip("/"))
+        yield (
+            f"The command below closes {name} to all clients, because {route.closed_by} may "
+            f"protect it. To open it, add --basic-auth or --allow-from to `{cli} route set {name} "
+            "--unset allow-from`"
+        )
 
 
 def _commands(cli: str, lrp: LrpDefinition, routes: Mapping[ProxyRoute, Flag]) -> Iterator[str]:
-    """One command for each set of options. Routes with options are first: they may be protected."""
+    """One command for each set of options. Protected routes are first."""
     by_options: dict[tuple[Flag, ...], list[Flag]] = {}
-    for route in sorted(routes, key=lambda each: (not each.options, -len(each.path.rstrip("/")))):
-        by_options.setdefault(route.options, []).append(routes[route])
+    for route in sorted(
+        routes, key=lambda x: (not protects(_options(x)), -len(x.path.rstrip("/")))
+    ):
+        by_options.setdefault(_options(route), []).append(routes[route])
     for options, flags in by_options.items():
         words = [word for flag in dict.fromkeys([*flags, *options]) for word in flag]
         yield f"{cli} lrp update {shlex.join([lrp.process_guid, '-d', lrp.domain, *words])}"
@@ -165,7 +205,7 @@ def _secret_hints(cli: str, lrp: LrpDefinition, routes: Iterable[ProxyRoute]) ->
 
 
 def _keys_with_routes(service: ComposeService) -> Iterator[str]:
-    by_labels = proxy_routes(service.labels, {}, {})
+    by_labels = proxy_routes(service.labels, {}, SharedSettings())
     keys = ("labels", "label_file") if by_labels.routes or by_labels.lost else ()
     return (key for key in (*keys, "environment", "env_file") if service.fields.get(key))
 
@@ -190,7 +230,7 @@ def _flag(route: ProxyRoute) -> tuple[str, ...]:
     if not route.host:
         return (
             ()
-            if path or route.options
+            if path or _options(route)
             else ("--publish", f"80:{route.port}" if route.port else "80")
         )
     checked = LrpDefinition()

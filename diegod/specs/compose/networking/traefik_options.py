@@ -12,7 +12,21 @@ from dataclasses import dataclass, field
 Flag = tuple[str, ...]
 _Settings = Mapping[str, str]
 
+HTTPS_REDIRECT: Flag = ("--https-redirect",)
+_ACCESS_FLAGS = ("--basic-auth", "--allow-from")
+#: A route without one of these middlewares admits no further client, and exposes no further path.
+_HARMLESS = (
+    *("buffering", "circuitbreaker", "contenttype", "errors", "grpcweb", "inflightreq"),
+    *("redirectscheme", "retry", "stripprefix", "stripprefixregex"),
+)
+#: The same, for settings of `headers`.
+_HARMLESS_HEADERS = (
+    *("accesscontrol", "addvaryheader", "featurepolicy", "hostsproxyheaders"),
+    *("sslforcehost", "sslhost", "sslproxyheaders", "ssltemporaryredirect"),
+)
 _MIDDLEWARES = "traefik.http.middlewares."
+#: A middleware with one of these settings is translated without it.
+_LOST_SETTINGS = (*(f"headers.{each}" for each in _HARMLESS_HEADERS), "buffering.maxresponse")
 _MIDDLEWARES_MAX = 100
 _CREDENTIAL = re.compile(r"auth|cookie|key|password|secret|token")
 _FIXED_HEADERS = {
@@ -37,6 +51,11 @@ class _NoEquivalentError(Exception):
 class TraefikOptions:
     flags: list[Flag] = field(default_factory=list)
     lost: list[str] = field(default_factory=list)  # the middlewares without an equivalent
+    closing: list[str] = field(default_factory=list)  # those that may protect the service
+
+
+def protects(flags: Iterable[Flag]) -> bool:
+    return any(flag[0] in _ACCESS_FLAGS for flag in flags)
 
 
 def middleware_options(names: str, labels: _Settings, path: str) -> TraefikOptions:
@@ -50,16 +69,32 @@ def middleware_options(names: str, labels: _Settings, path: str) -> TraefikOptio
             continue
         seen.add(name)
         own = _below(labels, f"{_MIDDLEWARES}{name.lower()}.")
-        if len(seen) > _MIDDLEWARES_MAX:
-            found.lost.append(name)
-        elif "chain.middlewares" in own:
+        if len(seen) <= _MIDDLEWARES_MAX and "chain.middlewares" in own:
             waiting[:0] = _names(own["chain.middlewares"])
+            continue
+        try:
+            flags = _translated(name, own, path)
+            _require_single_access_rule(flags, found.flags)
+            found.flags += flags
+        except _NoEquivalentError:
+            found.lost.append(name)
+            found.closing += [] if _is_harmless(own) else [name]
         else:
-            try:
-                found.flags += _translated(name, own, path)
-            except _NoEquivalentError:
-                found.lost.append(name)
+            found.lost += [name] if any(each.startswith(_LOST_SETTINGS) for each in own) else []
     return found
+
+
+def _require_single_access_rule(new: Iterable[Flag], earlier: Iterable[Flag]) -> None:
+    """A client must pass each allow-list and password in Traefik, but a route has one of each."""
+    if {flag[0] for flag in new} & {flag[0] for flag in earlier} & {*_ACCESS_FLAGS}:
+        raise _NoEquivalentError
+
+
+def _is_harmless(labels: _Settings) -> bool:
+    """A middleware without labels is defined elsewhere, so it can be of any kind."""
+    pattern = labels.get("redirectregex.regex") or labels.get("replacepathregex.regex", "")
+    is_discovery = "well-known" in pattern  # such as the redirects for CalDAV
+    return is_discovery or (bool(labels) and all(x.partition(".")[0] in _HARMLESS for x in labels))
 
 
 def service_flags(labels: _Settings, service: str) -> list[Flag]:
@@ -101,7 +136,7 @@ def _translated(name: str, labels: _Settings, path: str) -> list[Flag]:
 def _redirect(settings: _Settings) -> list[Flag]:
     if settings.get("scheme", "").lower() != "https":
         raise _NoEquivalentError
-    return [("--https-redirect",)]
+    return [HTTPS_REDIRECT]
 
 
 def _strip_prefix(settings: _Settings, path: str) -> list[Flag]:
@@ -124,8 +159,8 @@ def _headers(settings: _Settings) -> list[Flag]:
         elif key in _FIXED_HEADERS:
             flags += [("--response-header", _FIXED_HEADERS[key])] if _is_true(value) else []
         elif key == "sslredirect":
-            flags += [("--https-redirect",)] if _is_true(value) else []
-        elif key not in ("stsseconds", "forcestsheader", *_HSTS_SUFFIXES):
+            flags += [HTTPS_REDIRECT] if _is_true(value) else []
+        elif not key.startswith(("sts", "forcestsheader", *_HARMLESS_HEADERS)):
             raise _NoEquivalentError  # also for a credential, which a report must not print
     return flags
 
@@ -140,10 +175,8 @@ def _hsts(settings: _Settings) -> list[Flag]:
 
 
 def _allow_list(settings: _Settings) -> list[Flag]:
-    """Convert an IP allow-list.
-
-    `ipStrategy` corresponds to the router's `trusted_proxies`, so it is not a route option.
-    """
+    """Convert an IP allow-list. With `ipStrategy`, it could admit all clients of a proxy."""
+    _require_only(settings, ("sourcerange", "rejectstatuscode"))
     try:
         ranges = _list(settings.get("sourcerange", ""))
         networks = [ipaddress.ip_network(each, strict=False) for each in ranges]
@@ -162,7 +195,6 @@ def _rate_limit(settings: _Settings) -> list[Flag]:
 
 
 def _body_size(settings: _Settings) -> list[Flag]:
-    _require_only(settings, ("maxrequestbodybytes", "memrequestbodybytes"))
     size_mb = -(-_number(settings.get("maxrequestbodybytes", "0")) // 2**20)
     return [("--max-body", f"{size_mb}m")] if size_mb else []
 

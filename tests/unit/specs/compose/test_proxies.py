@@ -15,6 +15,7 @@ from tests.unit.specs.compose.projects import lrp, project
 SOCKET = ["/var/run/docker.sock:/var/run/docker.sock:ro"]
 RULE = "traefik.http.routers.web.rule"
 PORT = "traefik.http.services.web.loadbalancer.server.port"
+CLOSED = "--unset allow-from --allow-from 100::/128"
 
 
 def converted(directory: Path, **services: object) -> ComposeProject:
@@ -179,10 +180,20 @@ def test_a_monitor_that_reads_the_data_directory_of_docker_is_reported(tmp_path:
             "--hsts 60s --response-header Server:",
         ),
         ({"headers.customRequestHeaders.X-Name": "a b"}, "--request-header 'X-Name: a b'"),
-        ({"headers.customRequestHeaders.Authorization": "hash"}, ""),
         ({"stripprefix.prefixes": "/api/v1"}, ""),
-        ({"ipallowlist.sourcerange": "office"}, ""),
-        ({"forwardauth.address": "http://auth"}, ""),
+        ({"retry.attempts": 2}, ""),
+        ({"headers.accessControlAllowMethods": "GET"}, ""),
+        ({"redirectregex.regex": "/.well-known/caldav", "redirectregex.replacement": "/dav"}, ""),
+        ({"headers.customRequestHeaders.Authorization": "hash"}, CLOSED),
+        ({"headers.allowedHosts": "b.example"}, CLOSED),
+        ({"ipallowlist.sourcerange": "office"}, CLOSED),
+        ({"ipallowlist.sourcerange": "10.0.0.0/8", "ipallowlist.ipstrategy.depth": 1}, CLOSED),
+        ({"forwardauth.address": "http://auth"}, CLOSED),
+        ({"digestauth.users": "ann:realm:hash"}, CLOSED),
+        ({"plugin.geoblock.countries": "DE"}, CLOSED),
+        ({"addprefix.prefix": "/public"}, CLOSED),
+        ({"redirectregex.regex": "/admin", "redirectregex.replacement": "/"}, CLOSED),
+        ({}, CLOSED),  # it is defined in another project
     ],
 )
 def test_a_middleware_becomes_flags_or_is_reported(
@@ -202,7 +213,7 @@ def test_a_middleware_becomes_flags_or_is_reported(
         command_of(found)
         == f"diegod lrp update web -d shop --route a.example/api=81 {flags}".strip()
     )
-    assert ("cannot express the middlewares m" in explanation(found)) == (not flags)
+    assert ("cannot express the middlewares m" in explanation(found)) == (flags in ("", CLOSED))
     assert "hash" not in explanation(found)
 
 
@@ -236,3 +247,112 @@ def test_a_route_in_the_extension_needs_no_command(tmp_path: Path) -> None:
     web = {"image": "app", "labels": {RULE: "Host(`a.example`)"}}
     found = converted(tmp_path, web={**web, "x-diegod": {"routes": ["a.example=80"]}})
     assert "lrp update" not in explanation(found)
+
+
+def router(name: str, rule: str = "Host(`a.example`)", **settings: object) -> dict[str, object]:
+    labels = {"rule": rule, **{key.replace("_", "."): value for key, value in settings.items()}}
+    return {f"traefik.http.routers.{name}.{key}": value for key, value in labels.items()}
+
+
+def closed_routes(found: ComposeProject) -> dict[str, bool]:
+    """Return for each route of the printed commands whether it is closed."""
+    commands = [shlex.split(each) for each in command_of(found).split(" && ")]
+    return {
+        words[at + 1].partition("=")[0]: [w for w in words if "/" in w][-1:] == ["100::/128"]
+        for words in commands
+        for at, word in enumerate(words)
+        if word == "--route"
+    }
+
+
+ADMIN = "Host(`a.example`) && PathPrefix(`/admin`)"
+EXACT = "Host(`a.example`) && Path(`/admin`)"
+MIDDLEWARES = {
+    "traefik.http.middlewares.lan.ipallowlist.sourcerange": "10.0.0.0/8",
+    "traefik.http.middlewares.office.ipallowlist.sourcerange": "10.1.0.0/16",
+    "traefik.http.middlewares.tls.redirectscheme.scheme": "https",
+}
+CADDY = {"caddy": "a.example", "caddy.reverse_proxy": "{{upstreams 80}}"}
+
+
+@pytest.mark.parametrize(
+    "labels",
+    [
+        router("web", middlewares="lan,sso@file"),
+        router("web", middlewares="lan,office"),
+        router("web", tls_options="clients@file"),
+        router("web", entrypoints="vpn"),
+        router("web") | router("tls", middlewares="sso@file"),
+        router("web") | router("admin", EXACT, middlewares="lan"),
+        router("web") | router("admin", "PathPrefix(`/administration`)", middlewares="lan"),
+        router("web") | router("admin", ADMIN, service="noop@internal"),
+        {"traefik.frontend.rule": "Host:a.example", "traefik.frontend.auth.basic": "ann:hash"},
+        CADDY | {"caddy.forward_auth": "sso:9091"},
+        CADDY | {"caddy.import": "private"},
+        CADDY | {"caddy.tls.client_auth.mode": "require_and_verify"},
+        CADDY | {"caddy_1": "a.example", "caddy_1.1_respond": "/admin/* 403"},
+    ],
+)
+def test_a_protection_without_an_equivalent_closes_the_route(tmp_path: Path, labels) -> None:
+    found = converted(tmp_path, web={"image": "app", "labels": labels | MIDDLEWARES})
+    assert command_of(found).replace("=80", "").endswith(f"--route a.example {CLOSED}")
+    assert "route set a.example --unset allow-from" in explanation(found)
+    assert found.log.breaking == []
+
+
+@pytest.mark.parametrize(
+    ("labels", "closed"),
+    [
+        (router("web", entrypoints="vpn,websecure", tls_options="default"), {"a.example": False}),
+        (
+            router("web") | router("admin", ADMIN, middlewares="sso@file"),
+            {"a.example": False, "a.example/admin": True},
+        ),
+        (
+            router("web", middlewares="sso@file", priority=100) | router("admin", ADMIN),
+            {"a.example": True, "a.example/admin": True},
+        ),
+        (
+            router("web", "Host(`b.example`)") | router("admin", EXACT, middlewares="lan"),
+            {"b.example": False},
+        ),
+        (
+            router("web", entrypoints="web", middlewares="tls") | router("admin", ADMIN, tls=True),
+            {"a.example/admin": False},
+        ),
+        (CADDY | {"caddy.encode": "gzip", "caddy.tls": "internal"}, {"a.example": False}),
+    ],
+)
+def test_only_the_routes_that_were_protected_are_closed(tmp_path: Path, labels, closed) -> None:
+    found = converted(tmp_path, web={"image": "app", "labels": labels | MIDDLEWARES})
+    assert closed_routes(found) == closed
+
+
+@pytest.mark.parametrize(
+    "proxy",
+    [
+        {"image": "traefik", "command": ["--entryPoints.web.http.middlewares=sso@file"]},
+        {"image": "traefik", "environment": {"TRAEFIK_ENTRYPOINTS_WEB_ADDRESS": "127.0.0.1:80"}},
+        {"image": "nginxproxy/nginx-proxy", "volumes": ["./users:/etc/nginx/htpasswd"]},
+        {"image": "nginxproxy/nginx-proxy", "volumes": ["/srv/rules:/etc/nginx/vhost.d:ro"]},
+    ],
+)
+def test_a_protection_in_the_settings_of_the_proxy_closes_the_route(tmp_path: Path, proxy) -> None:
+    web = {"labels": router("web", entrypoints="web"), "environment": {"VIRTUAL_HOST": "a.example"}}
+    found = converted(tmp_path, proxy=proxy, web={"image": "app", **web})
+    assert closed_routes(found) == {"a.example": True}
+
+
+def test_an_internal_host_of_nginx_proxy_admits_only_private_addresses(tmp_path: Path) -> None:
+    environment = {"VIRTUAL_HOST": "a.example", "NETWORK_ACCESS": "internal"}
+    found = converted(tmp_path, web={"image": "app", "environment": environment})
+    assert "--allow-from 10.0.0.0/8 --allow-from 172.16.0.0/12" in command_of(found)
+
+
+@pytest.mark.parametrize("rule", ["Host(`a.example`)", ADMIN])
+@pytest.mark.parametrize("options", [{}, {"allow_from": ["10.0.0.0/8"]}])
+def test_a_route_in_the_extension_must_not_drop_a_protection(tmp_path: Path, rule, options) -> None:
+    routes = [{"hostname": "a.example", "port": 80, **options}]
+    web = {"labels": router("web", rule, middlewares="sso@file"), "x-diegod": {"routes": routes}}
+    found = converted(tmp_path, web={"image": "app", **web})
+    assert [x.path for x in found.log.breaking] == ([] if options else ["services.web.x-diegod"])
