@@ -243,6 +243,8 @@ class ContainerOptions:
     egress_ipv6: Sequence[Destination] = ()
     #: Fail fallocate(2) with EOPNOTSUPP, because it can fill a disk faster than the cell can react.
     deny_preallocation: bool = field(default=False, kw_only=True)
+    #: Store the main process's output nowhere. Never set for a backend that does not support it.
+    discard_output: bool = field(default=False, kw_only=True)
 
 
 @dataclass(frozen=True)

@@ -154,12 +154,13 @@ class Conmon:
             files.runtime_log, user_namespace=spec.options.user_namespace
         )
         arguments = [part for option in options for part in ("--runtime-arg", option)]
+        log_driver = "off" if spec.options.discard_output else f"k8s-file:{log}"
         return [
             *(self.path, "--api-version", "1", "--cid", spec.handle, "--cuuid", socket),
             *("--bundle", str(files.bundle), "--runtime", runtime, *arguments),
             *("--container-pidfile", str(files.container_pid), "--conmon-pidfile", str(files.pid)),
             *("--exit-dir", str(files.exits), "--socket-dir-path", str(self.sockets)),
-            *("--log-path", f"k8s-file:{log}", "--log-size-max", "-1", "--no-sync-log"),
+            *("--log-path", log_driver, "--log-size-max", "-1", "--no-sync-log"),
             *("--log-level", "error"),
         ]
 

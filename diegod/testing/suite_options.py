@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from diegod.contracts.backend import ContainerBackend, ContainerOptions, Exit, LimitsTotalMemory
+from diegod.contracts.log_format import LOG_FILE
 from diegod.testing.backend_bench import Bench, output
 from diegod.testing.capability_skips import declared
 from diegod.testing.suite_fixtures import SuiteFixtures
@@ -39,6 +40,15 @@ class OptionsSuite(SuiteFixtures):
         assert b"Z" not in states.output
         await backend.signal(spec.handle, "TERM")
         assert (await bench.in_time(backend.wait(spec.handle))).exit == Exit(128 + 15)
+
+    async def test_discarded_output_is_not_stored(
+        self, bench: Bench, backend: ContainerBackend
+    ) -> None:
+        self._needs(backend, "discard_output")
+        script = "seq 100000; echo error >&2; exit 3"  # more than a pipe holds
+        spec = bench.spec("/bin/sh", "-c", script, options=ContainerOptions(discard_output=True))
+        assert (await bench.run(backend, spec)).exit == Exit(3)
+        assert not (spec.directory / LOG_FILE).exists() or output(spec) == b""
 
     async def test_a_signal_right_after_the_start_is_not_lost(
         self, bench: Bench, backend: ContainerBackend

@@ -629,6 +629,7 @@ class ContainerOptions(_message.Message):
     INTERNAL_FIELD_NUMBER: _builtins.int
     ALLOW_NEW_PRIVILEGES_FIELD_NUMBER: _builtins.int
     BACKEND_FIELD_NUMBER: _builtins.int
+    DISCARD_OUTPUT_FIELD_NUMBER: _builtins.int
     init: _builtins.bool
     """Run a small init process as PID 1, which forwards signals and reaps orphaned processes; default true"""
     read_only_root: _builtins.bool
@@ -663,6 +664,8 @@ class ContainerOptions(_message.Message):
     """Let sudo, setuid files and file capabilities raise a process's privileges, up to those of the container's root user, as in Docker"""
     backend: _builtins.str
     """The container backend, such as gvisor. The workload runs only on cells that have it. Empty: the cell's first one that provides the rootfs"""
+    discard_output: _builtins.bool
+    """Store no log of the main process's standard output and standard error, as with Docker's log driver `none`"""
     @_builtins.property
     def ulimits(self) -> _containers.ScalarMap[_builtins.str, _builtins.int]:
         """Resource limits by their setrlimit names, such as "nofile": 65536. -1: no limit"""
@@ -717,10 +720,11 @@ class ContainerOptions(_message.Message):
         internal: _builtins.bool = ...,
         allow_new_privileges: _builtins.bool = ...,
         backend: _builtins.str = ...,
+        discard_output: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_memory_limit_mb", b"_memory_limit_mb", "_shm_mb", b"_shm_mb", "init", b"init", "memory_limit_mb", b"memory_limit_mb", "shm_mb", b"shm_mb"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_memory_limit_mb", b"_memory_limit_mb", "_shm_mb", b"_shm_mb", "add_capabilities", b"add_capabilities", "allow_new_privileges", b"allow_new_privileges", "backend", b"backend", "cpu_percent", b"cpu_percent", "devices", b"devices", "drop_capabilities", b"drop_capabilities", "groups", b"groups", "hard_ulimits", b"hard_ulimits", "init", b"init", "internal", b"internal", "keep_stdin_open", b"keep_stdin_open", "memory_limit_mb", b"memory_limit_mb", "network_mode", b"network_mode", "network_of", b"network_of", "oom_score_adj", b"oom_score_adj", "privileged", b"privileged", "read_only_root", b"read_only_root", "shm_mb", b"shm_mb", "swap_mb", b"swap_mb", "sysctls", b"sysctls", "tty", b"tty", "ulimits", b"ulimits", "user_namespace", b"user_namespace"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_memory_limit_mb", b"_memory_limit_mb", "_shm_mb", b"_shm_mb", "add_capabilities", b"add_capabilities", "allow_new_privileges", b"allow_new_privileges", "backend", b"backend", "cpu_percent", b"cpu_percent", "devices", b"devices", "discard_output", b"discard_output", "drop_capabilities", b"drop_capabilities", "groups", b"groups", "hard_ulimits", b"hard_ulimits", "init", b"init", "internal", b"internal", "keep_stdin_open", b"keep_stdin_open", "memory_limit_mb", b"memory_limit_mb", "network_mode", b"network_mode", "network_of", b"network_of", "oom_score_adj", b"oom_score_adj", "privileged", b"privileged", "read_only_root", b"read_only_root", "shm_mb", b"shm_mb", "swap_mb", b"swap_mb", "sysctls", b"sysctls", "tty", b"tty", "ulimits", b"ulimits", "user_namespace", b"user_namespace"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__init: _TypeAlias = _typing.Literal["init"]  # noqa: Y015
     _WhichOneofArgType__init: _TypeAlias = _typing.Literal["_init", b"_init"]  # noqa: Y015
@@ -2044,7 +2048,7 @@ class HttpRoute(_message.Message):
     close_connections: _builtins.bool
     """Open a connection to the application for every request, instead of reusing idle ones"""
     https_redirect_when_certified: _builtins.bool
-    """If `https_redirect` is omitted, redirect as soon as the router has a certificate for the host name. `diegod push` sets it"""
+    """If `https_redirect` is omitted, redirect as soon as the router has a certificate for the host name. Every new route gets it"""
     @_builtins.property
     def request_headers(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """Headers to set in each request. An empty value removes the header"""

@@ -32,6 +32,10 @@ def require_supported(spec: ContainerSpec, can: Capabilities) -> None:
             options.network_mode is not NetworkMode.BRIDGE,
             f"network_mode: this cell's backend does not support {options.network_mode.name}",
         ),
+        "discard_output": (
+            options.discard_output,
+            "discard_output: this cell's backend cannot discard output",
+        ),
         "standard_input": (
             options.standard_input or options.terminal,
             "standard_input: this cell's backend does not support standard input or a terminal",

@@ -85,6 +85,7 @@ def container_options(
         terminal=said.tty or (isinstance(definition, TaskDefinition) and definition.terminal),
         volumes=(*(each for each in temporary if normal_path(each) not in taken), *ephemeral),
         mounts=mounts,
+        discard_output=said.discard_output,
         deny_preallocation=builds_image(definition),
     )
 

@@ -54,7 +54,7 @@ CAPABILITIES = Capabilities(
     network_namespace=False,
     rootfs=False,
     limits=False,
-    options=frozenset({"standard_input", "terminal"}),
+    options=frozenset({"standard_input", "terminal", "discard_output"}),
     # no secret files: they would be in the host's file system
     secrets=frozenset({"secret_variables"}),
 )
@@ -278,11 +278,12 @@ class ExecBackend:
     def _launch(self, spec: ContainerSpec) -> Launch:
         path = spec.env.get("PATH", DEFAULT_PATH)
         bin_dirs = _bin_directories(self._rootfs(spec.rootfs))
+        log = os.devnull if spec.options.discard_output else spec.directory.absolute() / LOG_FILE
         return Launch(
             argv=list(spec.argv),
             env={**_without(spec.env, spec.secret_variables), "PATH": ":".join([path, *bin_dirs])},
             cwd=spec.working_dir or str(spec.directory.absolute() / WORK),
-            log=str(spec.directory.absolute() / LOG_FILE),
+            log=str(log),
             user=resolve_user(spec.user),
             secrets={name: spec.env[name] for name in spec.secret_variables},
             standard_input=spec.options.standard_input,

@@ -60,6 +60,8 @@ OUTPUT_IMAGES = "output-images"
 CACHE_MOUNTS = "cache-mounts"
 #: The cell applies `container.tty` and `container.keep_stdin_open`.
 IDLE_INPUT = "idle-input"
+#: The cell applies `container.discard_output`.
+DISCARD_OUTPUT = "discard-output"
 
 #: The cell reports that an instance exited with status 0 (`crash_policy.on_success`).
 EXIT_SUCCESS = "exit-success"
@@ -210,6 +212,7 @@ _PREDICATE_BY_FEATURE: Mapping[str, Callable[[Definition], bool]] = {
     CACHE_MOUNTS: lambda definition: any(mount.cache for mount in definition.volume_mounts),
     MOUNT_OPTIONS: _has_mount_options,
     IDLE_INPUT: lambda each: each.container.tty or each.container.keep_stdin_open,
+    DISCARD_OUTPUT: lambda definition: definition.container.discard_output,
     GIT_POLLS: lambda definition: GIT_VERSION_TAG in definition.metric_tags,
     DATABASE_MEMBERS: lambda definition: DATABASE_MEMBER_TAG in definition.metric_tags,
     SUBPATHS: lambda definition: any(mount.subpath for mount in definition.volume_mounts),

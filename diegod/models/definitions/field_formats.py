@@ -58,6 +58,7 @@ APP_SETTINGS = NewerFields(6, "an app's volumes, schedules, route options and up
 CERTIFIED_REDIRECTS = NewerFields(7, "values for https_redirect_when_certified")
 BACKENDS = NewerFields(7, "values for backend")
 SCHEDULE_TIMEOUTS = NewerFields(7, "time limits of an app's schedules")
+DISCARDED_OUTPUT = NewerFields(8, "values for discard_output")
 COMMIT_STATUSES = NewerFields(7, "commit statuses")
 INFERRED_PORTS = NewerFields(8, "inferred ports")
 
@@ -86,6 +87,7 @@ _OTHERS: Sequence[tuple[int, str, Callable[[Definition], object]]] = (
     (EXPOSURE_FORMAT, "`public: false` and `automatic_hostname: false`", disables_public_access),
     (SHARED_NETWORKS_FORMAT, "shared networks", lambda each: any(map(is_shared, each.networks))),
     (SHARED_NETWORKS_FORMAT, "values for dns_mode", _lrp_only(lambda each: each.dns_mode)),
+    (*DISCARDED_OUTPUT, lambda each: each.container.discard_output),
     (*BACKENDS, lambda each: each.container.backend),
     (8, "values for no_locks", lambda each: any(x.no_locks for x in each.volume_mounts)),
     (*INFERRED_PORTS, _lrp_only(lambda each: any(x.inferred for x in each.ports))),

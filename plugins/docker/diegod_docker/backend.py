@@ -153,7 +153,7 @@ class DockerBackend:
 
         Resume its log, kill its exec processes, and kill the container if its input was truncated.
         """
-        if not log_file.is_complete(_backend_dir(record) / LOG_STATE):
+        if record.has_log and not log_file.is_complete(_backend_dir(record) / LOG_STATE):
             self._ensure_log_keeper(record)
         await execution.kill_strays(self._engine, _exec_markers_dir(record))
         if standard_input.mark_truncated(_backend_dir(record)):
@@ -308,12 +308,13 @@ class DockerBackend:
             image=image,
             container=container,
             is_terminal=spec.options.terminal,
+            has_log=not spec.options.discard_output,
             secret_files=[file.path for file in spec.secret_files],
             has_secret_variables=bool(spec.secret_variables),
             udp_ranges=[astuple(each) for each in ports if each.udp],
         )
         self._records.save(record)
-        await self._ensure_log_keeper(record).ready()
+        await self._follow_output(record)
 
     async def _network_owner(self, spec: ContainerSpec) -> DockerRecord | None:
         if spec.options.network_mode is not NetworkMode.SHARED:
@@ -345,7 +346,7 @@ class DockerBackend:
                 return str(created["Id"])
 
     async def start(self, handle: str) -> ContainerStatus:
-        await self._ensure_log_keeper(self._require_unstarted(handle)).ready()
+        await self._follow_output(self._require_unstarted(handle))
         run_id = await daemon.run_id(self._engine)
         record = self._require_unstarted(handle)  # another call may have overtaken this one
         record = replace(record, start_called=True, boot_id=daemon.boot_id(), daemon=run_id)
@@ -575,6 +576,10 @@ class DockerBackend:
         if was_started and not was_running:
             await self._network.release(self.names.container(handle))
         return True
+
+    async def _follow_output(self, record: DockerRecord) -> None:
+        if record.has_log:
+            await self._ensure_log_keeper(record).ready()
 
     def _ensure_log_keeper(self, record: DockerRecord) -> LogKeeper:
         keeper = self._keepers.get(record.handle)

@@ -73,7 +73,7 @@ def _host_config(
         "NetworkMode": _network_mode(spec, parts, names),
         "PortBindings": _port_bindings(spec),
         "RestartPolicy": {"Name": "no"},  # only the brain decides on restarts
-        "LogConfig": LOG_CONFIG,
+        "LogConfig": {"Type": "none"} if options.discard_output else LOG_CONFIG,
         "Init": has_init(spec, parts.has_init),
         "ReadonlyRootfs": options.read_only_root,
         "CgroupParent": parts.cgroup_parent,

@@ -28,6 +28,7 @@ class DockerRecord:
     image: str = ""
     container: str = ""  # Docker's id; "": not created yet
     is_terminal: bool = False
+    has_log: bool = True
     secret_files: Sequence[str] = ()  # their paths in the container
     has_secret_variables: bool = False
     start_called: bool = False  # set before the start, so the process may have run if it is true

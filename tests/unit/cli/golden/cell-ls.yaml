@@ -49,6 +49,7 @@ cell:
   - database-members
   - default-isolation
   - detached-exec
+  - discard-output
   - drain-timeout
   - egress-rules
   - exec-overrides
@@ -151,6 +152,7 @@ cell:
   - database-members
   - default-isolation
   - detached-exec
+  - discard-output
   - drain-timeout
   - egress-rules
   - exec-overrides

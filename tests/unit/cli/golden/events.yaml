@@ -166,6 +166,7 @@ task:
       internal: false
       allow_new_privileges: false
       backend: ""
+      discard_output: false
     run_before:
     standard_input: false
     terminal: false

@@ -131,6 +131,7 @@ definition:
       internal: false
       allow_new_privileges: false
       backend: ""
+      discard_output: false
     run_before:
     standard_input: false
     terminal: false

@@ -77,6 +77,7 @@ WITH_A_FEATURE |= dict.fromkeys(
     ("ContainerOptions.tty", "ContainerOptions.keep_stdin_open"), "idle-input"
 )
 WITH_A_FEATURE["ContainerOptions.allow_new_privileges"] = features.NEW_PRIVILEGES
+WITH_A_FEATURE["ContainerOptions.discard_output"] = features.DISCARD_OUTPUT
 WITH_A_FEATURE["ContainerOptions.backend"] = features.BACKEND_CHOICE
 WITH_A_FEATURE["CrashPolicy.on_success"] = features.EXIT_SUCCESS
 WITH_A_FEATURE |= dict.fromkeys(
@@ -107,7 +108,7 @@ WITH_A_FEATURE |= dict.fromkeys(
 #: Fields since format 3 that an older cell may ignore, because the workload still works there.
 OPTIONAL_FOR_CELLS = {"LrpDefinition.resolve_to_self", "LrpDefinition.dns_mode"}
 OPTIONAL_FOR_CELLS.add("PortMapping.inferred")  # the default isolation blocks no cell
-OPTIONAL_FOR_CELLS.add("HttpRoute.https_redirect_when_certified")  # a later push adds the redirect
+OPTIONAL_FOR_CELLS.add("HttpRoute.https_redirect_when_certified")  # routers read it
 
 
 @pytest.mark.parametrize(
