@@ -199,10 +199,11 @@ def test_a_service_that_succeeded_as_a_task_is_not_repeated(project: Project) ->
     project.wait_for("seed", finished=True)
 
 
-def test_a_failure_is_final_with_restart_no(project: Project) -> None:
+@pytest.mark.parametrize("restart", ["", ", restart: 'no'"])
+def test_a_failure_is_final_without_a_restart_policy(project: Project, restart: str) -> None:
     reader = f"command: [sleep, '1000'], volumes: ['data:/v:ro'], {_QUICK}"
-    project.deploy(seed=_counting("good", 0) + ", restart: 'no'", reader=reader).succeeded()
-    failed = project.deploy(seed=_counting("bad", 3) + ", restart: 'no'", reader=reader)
+    project.deploy(seed=_counting("good", 0) + restart, reader=reader).succeeded()
+    failed = project.deploy(seed=_counting("bad", 3) + restart, reader=reader)
     assert failed.status == 1, failed.shown
     project.wait_for("seed", state="CRASHED", crash_count=1)
     assert project.shell("reader", "wc -l < /v/good; wc -l < /v/bad") == "1\n1\n"

@@ -39,6 +39,7 @@ _MIGRATION = """\
   web:
     <<: *box
     command: [sh, -c, "until rm /dev/shm/crash 2>/dev/null; do sleep 0.1; done; exit 3"]
+    restart: on-failure
     environment: {V: "%(web)s"}
     deploy: {update_config: {order: stop-first}}
     depends_on: {migrate: {condition: service_completed_successfully}}

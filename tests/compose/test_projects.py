@@ -1,11 +1,14 @@
 """Input, build options, proxy routes and earlier project names on real containers."""
 
 import json
+import re
 import shlex
 import shutil
 import threading
 from collections.abc import Iterator
+from contextlib import closing
 from functools import partial
+from http.client import HTTPConnection
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -14,6 +17,7 @@ import pytest
 from tests.cluster import ready_program
 from tests.cluster.dev import Dev, dev_cluster
 from tests.cluster.terminal import Done, Terminal
+from tests.cluster.waiting import until
 from tests.cluster.workloads.test_images import _builder
 from tests.images.packing import run
 from tests.unit.specs.compose.projects import written
@@ -82,6 +86,47 @@ def test_the_printed_routes_work_and_survive_a_deployment(dev: Dev, tmp_path: Pa
     routes = dev.run("route", "ls").succeeded().out
     assert "a.test" in routes
     assert "b.test/x" in routes
+
+
+def status_of(dev: Dev, host: str, path: str) -> int:
+    [port] = re.findall(r"http://NAME\.localhost:(\d+)", dev.output)
+    with closing(HTTPConnection("127.0.0.1", int(port), timeout=10)) as connection:
+        connection.request("GET", path, headers={"Host": host})
+        return connection.getresponse().status
+
+
+def test_a_protection_without_an_equivalent_gives_a_closed_route(dev: Dev, tmp_path: Path) -> None:
+    labels = {
+        "traefik.http.routers.a.rule": "Host(`admin.test`)",
+        "traefik.http.routers.a.middlewares": "sso",
+        "traefik.http.middlewares.sso.forwardauth.address": "http://sso:9091/verify",
+    }
+    server = "command: [/bin/busybox, httpd, -f, -p, '80', -h, /bin], expose: [80]"
+    compose = f"services: {{web: {{image: 'shell:1', labels: {json.dumps(labels)}, {server}}}}}"
+    printed = deploy(dev, tmp_path, compose, "-p", "closed").err
+    dev.run(*shlex.split(printed.partition("then run: diegod ")[2].partition("\n")[0])).succeeded()
+    deploy(dev, tmp_path, compose, "-p", "closed")
+    until("the route is closed", lambda: status_of(dev, "admin.test", "/sh") == 403, 30)
+    dev.run(*shlex.split(printed.partition(" to `diegod ")[2].partition("`")[0])).succeeded()
+    until("the route is open", lambda: status_of(dev, "admin.test", "/sh") == 200, 30)
+
+
+def test_the_log_driver_none_stores_no_output(dev: Dev, tmp_path: Path) -> None:
+    command = "command: [sh, -c, 'echo card-$$((4110+1)); >/said; exec /bin/busybox sleep 999']"
+    service = f"image: 'shell:1', logging: {{driver: none}}, {command}, {SMALL}"
+    deploy(dev, tmp_path, f"name: silent\nservices: {{web: {{{service}}}}}")
+    assert sh(dev, "silent", "web", "echo /sai*") == "/said\n"
+    compose = ("compose", "-f", str(tmp_path / "compose.yaml"))
+    assert "card-4111" not in dev.run(*compose, "logs").succeeded().out
+    assert "shown" in dev.run(*compose, "run", "web", "sh", "-c", "echo shown").succeeded().out
+
+
+def test_pull_policy_never_requires_an_imported_image(dev: Dev, tmp_path: Path) -> None:
+    compose = f"name: never\nservices: {{web: {{image: 'shell:1', pull_policy: never, {SLEEP}}}}}"
+    deploy(dev, tmp_path, compose, "--dry-run")
+    written(tmp_path, {"compose.yaml": compose.replace("shell:1", "127.0.0.1:1/other:1")})
+    rejected = dev.run("compose", "-f", str(tmp_path / "compose.yaml"), "up", "--dry-run")
+    assert (rejected.status, "services.web.pull_policy" in rejected.err) == (2, True)
 
 
 def test_a_project_stays_where_an_earlier_release_deployed_it(dev: Dev, tmp_path: Path) -> None:

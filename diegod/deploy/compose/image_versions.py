@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from diegod.deploy.caller import Caller
 from diegod.deploy.compose.deployed import deployed_project, service_of
 from diegod.deploy.compose.jobs import last_job_image
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import stored_lrp
 from diegod.models.definitions.image_owners import digest_of, visible_names
 from diegod.models.definitions.image_reference import (
@@ -22,6 +23,7 @@ from diegod.models.definitions.image_reference import (
     needs_resolving,
     with_digest,
 )
+from diegod.models.errors import Reason
 from diegod.specs.compose.builds import pull_policy
 from diegod.specs.compose.project import ComposeProject
 from diegod.specs.compose.service import ComposeService, ImageBuild
@@ -78,6 +80,20 @@ async def choose_images(
             pulled = lrp.definition.metric_tags.get(PULLED_TAG, "")
             is_newer = policy is ImagePolicy.PULLED and is_same_image(pulled, tag)
             service.definition.rootfs = pulled if is_newer else lrp.definition.rootfs
+        elif pull_policy(service) == "never":
+            await _require_import(client, service)
+
+
+async def _require_import(client: "Client", service: ComposeService) -> None:
+    """In a registry, the name of a local image can belong to a stranger."""
+    name = service.definition.rootfs.removeprefix(_SCHEME)
+    if not digest_of(
+        await client.imported_images.list(), full_name(name), [service.around.project]
+    ):
+        place = service.fields.members["pull_policy"].place
+        why = f"{name} is not in the cluster: add it with `diegod image import`, or allow the pull"
+        problem = f"{place} {service.path}.pull_policy: {why}"
+        raise DeployError(Reason.INVALID_REQUEST, "nothing was stored", [problem])
 
 
 def _closest(

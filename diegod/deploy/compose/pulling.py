@@ -12,6 +12,7 @@ from diegod.models.definitions.image_reference import is_same_image, without_dig
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.lifecycle.dependencies import latest_instances
+from diegod.specs.compose.builds import pull_policy
 from diegod.specs.compose.files.model import ComposeModel
 from diegod.v1.definition_pb2 import LrpDefinition
 
@@ -32,7 +33,11 @@ async def pull_project(
     async with caller.client() as client:
         if not skip_buildable:
             await prefer_published(caller, client, selected)
-        images = dict.fromkeys(x.definition.rootfs for x in selected.services if not x.build)
+        images = dict.fromkeys(
+            x.definition.rootfs
+            for x in selected.services
+            if not x.build and pull_policy(x) != "never"
+        )
         deployed = (await deployed_project(client, model.name)).only(model.selected)
         client = caller.patient(client)
         for image in images:

@@ -95,6 +95,7 @@ def job_digest(task: TaskDefinition) -> str:
     It excludes default limits, which vary with the release and the domain's quota.
     """
     plain = deepcopy(task)
+    plain.container.ClearField("discard_output")  # a job must not run again for this
     remove_newer_fields(plain)
     plain.networks[:] = own_networks(plain.networks)
     encoded = plain.SerializeToString(deterministic=True)

@@ -134,7 +134,7 @@ def pull_policy(service: ComposeService) -> str:
 
 
 def _pull_policy(service: ComposeService, part: ComposePart, path: str) -> None:
-    """Validate `pull_policy`. The deployment applies `always` and `build`."""
+    """Validate `pull_policy`. The deployment applies `always`, `never` and `build`."""
     policy = values.text(part)
     if policy.startswith(_PERIODIC_POLICIES):
         service.left_out(
@@ -143,9 +143,6 @@ def _pull_policy(service: ComposeService, part: ComposePart, path: str) -> None:
     elif policy not in _POLICIES:
         known = ", ".join([*_POLICIES, "daily", "weekly", "every_DURATION"])
         raise ComposeError(f'"{policy}" is not one of {known}', part.place)
-    elif policy == "never" and not service.fields.get("build"):
-        why = "the image is pulled unless it was imported with `diegod image import`"
-        service.changed(part, path, why)
 
 
 def share_builds(services: Collection[ComposeService]) -> None:

@@ -18,6 +18,8 @@ _FALSE = ("false", "f", "0")  # as Docker reads a boolean
 _SHIM = re.compile(r"io\.containerd\.([^.]+)\.v[0-9]+")
 _GPU_RUNTIMES = ("nvidia", "amd")
 BACKEND_OF_RUNTIME = {"runsc": "gvisor"}
+#: These AppArmor profiles and SELinux types restrict no more than the cell's default.
+_UNRESTRICTED = ("docker-default", "spc_t", "container_t", "container_runtime_t", "unconfined_t")
 _USE_PRIVILEGED = "if the service needs it, set `privileged: true`"
 
 
@@ -88,7 +90,7 @@ def _difference(name: str, value: str, *, is_privileged: bool) -> tuple[str, boo
             return None
         case "no-new-privileges", _:
             is_ignored = is_privileged and value.lower() not in _FALSE
-            return ("a privileged container can gain privileges", False) if is_ignored else None
+            return ("a privileged container can gain privileges", True) if is_ignored else None
         case _, "unconfined" if is_privileged:
             return None
         case "apparmor", "unconfined":
@@ -100,7 +102,8 @@ def _difference(name: str, value: str, *, is_privileged: bool) -> tuple[str, boo
         case "systempaths", _:
             return f"parts of /proc and /sys are hidden: {_USE_PRIVILEGED}", True
         case "apparmor" | "label", _:
-            return "containers get no AppArmor profile or SELinux label of their own", False
+            why = "containers get no AppArmor profile or SELinux label of their own"
+            return why, not value.endswith(_UNRESTRICTED)
     return f'the option "{name[:60]}" is not supported', False
 
 

@@ -47,6 +47,7 @@ def _inherited(definition: LrpDefinition | TaskDefinition) -> TaskDefinition:
     )
     if task.HasField("container"):  # the client decides about the input of a one-off container
         task.container.tty = task.container.keep_stdin_open = False
+        task.container.discard_output = False  # the client reads the output from the log
     if task.HasField("placement"):
         task.placement.max_per_cell = task.placement.max_per_zone = 0
     return task

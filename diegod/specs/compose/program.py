@@ -8,6 +8,7 @@ from diegod.specs.compose.files.parts import (
     ComposeError,
     ComposePart,
     ComposeText,
+    mapping,
 )
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
 from diegod.specs.expansion import size_of
@@ -99,6 +100,15 @@ def cpu_quota(service: ComposeService, part: ComposePart, path: str) -> None:
         service.definition.container.cpu_percent = min(max(1, percent), 2**32 - 1)
 
 
+def logging(service: ComposeService, part: ComposePart, path: str) -> None:
+    settings = mapping(part)
+    if (driver := settings.get("driver")) and values.text(driver) == "none":
+        service.definition.container.discard_output = True
+    elif settings.members:
+        why = "cells store and rotate the logs: read them with `diegod compose logs`"
+        service.left_out(part, path, why)
+
+
 def stop_signal(service: ComposeService, part: ComposePart, path: str) -> None:
     service.definition.stop_signal = values.text(part).upper().removeprefix("SIG")
 
@@ -133,6 +143,7 @@ PROGRAM_FIELDS: dict[str, ServiceFieldReader] = {
     "working_dir": working_dir,
     "tty": terminal,
     "stdin_open": terminal,
+    "logging": logging,
     "stop_signal": stop_signal,
     "stop_grace_period": stop_grace_period,
     "labels": labels,

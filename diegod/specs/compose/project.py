@@ -34,7 +34,7 @@ from diegod.specs.compose.networking.ports import NETWORK_FIELDS, add_exposed_po
 from diegod.specs.compose.networking.unreachable_hosts import report_unreachable_hosts
 from diegod.specs.compose.program import PROGRAM_FIELDS
 from diegod.specs.compose.resources import RESOURCE_FIELDS
-from diegod.specs.compose.restarts import RESTART_FIELDS, set_default_restart
+from diegod.specs.compose.restarts import RESTART_FIELDS, prevent_repeated_runs, set_default_restart
 from diegod.specs.compose.service import (
     ComposeService,
     ComposeSurroundings,
@@ -233,6 +233,7 @@ class _Project:
         add_exposed_ports(service)
         read_extension(service)
         complete_memory(service)
+        prevent_repeated_runs(service)
         self._tag(service)
         with self._log.refusing(place, service.path):
             self._around.files.budget.spend(definition.ByteSize())

@@ -175,6 +175,9 @@ def _failure_action(service: ComposeService, part: ComposePart, path: str) -> No
     update.on_failure = UpdatePolicy.ROLLBACK if given == "rollback" else UpdatePolicy.PAUSE
 
 
+_MACHINE_KEYS = ("node.hostname", "node.id", "node.labels.")
+
+
 def _placement(service: ComposeService, part: ComposePart, path: str) -> None:
     """Read `placement`. `node.labels.disk == ssd` becomes the tag `disk=ssd`."""
     for name, value in mapping(part).members.items():
@@ -198,7 +201,8 @@ def _placement(service: ComposeService, part: ComposePart, path: str) -> None:
                 service.changed(each, f"{here}[{number}]", cure)
             else:
                 cure = "only node.hostname == VALUE and node.labels.NAME == VALUE are supported"
-                service.left_out(each, f"{here}[{number}]", cure)
+                excludes_machines = "!=" in key and key.startswith(_MACHINE_KEYS)
+                service.left_out(each, f"{here}[{number}]", cure, breaking=excludes_machines)
 
 
 def _deploy_labels(service: ComposeService, part: ComposePart, path: str) -> None:

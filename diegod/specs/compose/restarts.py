@@ -22,7 +22,16 @@ _NEVER = ("no", "false")
 def set_default_restart(service: ComposeService) -> None:
     """Set the default restart policy. Call this before the fields are read."""
     if isinstance(service.definition, LrpDefinition):
-        set_restart(service.definition, "on-failure")
+        set_restart(service.definition, "no")
+
+
+def prevent_repeated_runs(service: ComposeService) -> None:
+    """Do not roll back a service that runs once, because its old command would run again."""
+    lrp, fields = service.definition, service.fields
+    if not isinstance(lrp, LrpDefinition) or lrp.crash_policy.max_restarts != 1:
+        return
+    if not _is_server(fields) and not _has_failure_action(fields):
+        lrp.update.on_failure = UpdatePolicy.PAUSE
 
 
 def restart(service: ComposeService, part: ComposePart, path: str) -> None:
@@ -66,8 +75,6 @@ def _apply(
             service.left_out(part, path, "a task runs once: `diegod task rerun` runs it again")
         return
     set_restart(service.definition, policy, restarts)
-    if was_task_in_earlier_releases(service.fields) and not _has_failure_action(service.fields):
-        service.definition.update.on_failure = UpdatePolicy.PAUSE  # a rollback would repeat a run
 
 
 def _has_failure_action(fields: ComposeMap) -> bool:
@@ -81,7 +88,11 @@ def was_task_in_earlier_releases(fields: ComposeMap) -> bool:
     """Whether releases without finished instances ran a service with these fields as a task."""
     given = fields.get("restart")
     is_never = isinstance(given, ComposeText) and given.text in _NEVER
-    return is_never and not {"ports", "expose", "healthcheck"} & set(fields.members)
+    return is_never and not _is_server(fields)
+
+
+def _is_server(fields: ComposeMap) -> bool:
+    return bool({"ports", "expose", "healthcheck"} & set(fields.members))
 
 
 RESTART_FIELDS: dict[str, ServiceFieldReader] = {"restart": restart}

@@ -44,7 +44,12 @@ def _is_empty(part: ComposePart) -> bool:
 
 
 def _has_private_server(part: ComposePart) -> bool:
-    """Whether a DNS server is private, and so probably has names that the cell's servers lack."""
+    """Whether a DNS server is private, and so probably has names that the cell's servers lack.
+
+    With only local addresses, Docker sends no query out of the container.
+    """
+    if all(each.startswith(("127.", "0.0.0.0", "::")) for each in values.texts(part)):  # noqa: S104
+        return any(values.texts(part))
     for each in filter(None, values.texts(part)):
         try:
             address = ipaddress.ip_address(each)
@@ -98,8 +103,11 @@ LEFT_OUT: dict[str, Ignored] = {
         lambda part: values.text(part) != "none",
         same=("private", "shareable"),
     ),
-    "isolation": Ignored("the cell's backend isolates the container", same=("default", "process")),
-    "logging": Ignored("cells store and rotate the logs: read them with `diegod compose logs`"),
+    "isolation": Ignored(
+        "the cell's backend isolates the container: choose one with `runtime`",
+        True,
+        same=("default", "process"),
+    ),
     "mac_address": Ignored("the cell assigns the MAC address"),
     "mem_swappiness": Ignored("use `memswap_limit` to limit swap"),
     "models": _ONLY_CONTAINERS,
@@ -119,7 +127,9 @@ LEFT_OUT: dict[str, Ignored] = {
     "storage_opt": Ignored("use `disk_mb` in a spec to limit disk usage"),
     "use_api_socket": Ignored("the Docker socket is not available to containers", True, _OFF),
     "userns_mode": Ignored(
-        "use `user_namespace` in a spec to give the container a user namespace", same=("host",)
+        "use `user_namespace` in a spec to give the container a user namespace",
+        lambda part: not values.text(part).startswith("keep-id"),  # it only maps file owners
+        same=("host",),
     ),
     "uts": Ignored(f"{_NAMESPACE.format('UTS')}: set `hostname` to the name that it needs"),
 }
@@ -155,7 +165,10 @@ LEFT_OUT_BELOW: Mapping[str, Ignored] = {
         lambda part: "shared" in values.text(part),
         same=("private", "rprivate"),
     ),
-    "volumes.bind.recursive": Ignored("the cell's backend decides whether submounts are included"),
+    "volumes.bind.recursive": Ignored(
+        "the cell's backend decides how submounts are included: mount each one explicitly",
+        lambda part: values.text(part) in ("disabled", "readonly"),
+    ),
     "volumes.bind.create_host_path": Ignored("a missing source is created", same=("true",)),
     "/networks.driver": Ignored(
         "containers are in the cluster's own network: to join the LAN, use `network_mode: host`",

@@ -6,6 +6,7 @@ A BBS of an earlier release would store them, and place the service on a cell th
 from typing import TYPE_CHECKING
 
 from diegod.models.definitions import features
+from diegod.models.definitions.field_formats import DISCARDED_OUTPUT
 from diegod.models.network.name_support import format_obstacle
 from diegod.specs.compose.compatibility.earlier_options import remove_newer_options
 from diegod.specs.compose.conversion_report import Conversion
@@ -19,6 +20,7 @@ _FEATURES = {features.SUBPATHS, features.MOUNT_OPTIONS, features.HOST_OPTIONS}
 
 async def remove_unsupported_options(client: "Client", project: ComposeProject) -> None:
     """Remove and report the options. The services then run as under the earlier release."""
+    await _remove_discard_output(client, project)
     services = [s for s in project.services if _FEATURES & {*features.used_by(s.definition)}]
     why = format_obstacle((await client.bbs_status()).cluster_format) if services else ""
     for service in services if why else ():
@@ -26,3 +28,11 @@ async def remove_unsupported_options(client: "Client", project: ComposeProject) 
             explanation = f"is deployed without {removed}, because {why}"
             place, path = service.fields.place, service.path
             service.log.add(place, path, Conversion.LEFT_OUT, explanation, breaking=True)
+
+
+async def _remove_discard_output(client: "Client", project: ComposeProject) -> None:
+    for service in (each for each in project.services if each.definition.container.discard_output):
+        if (await client.bbs_status()).cluster_format < DISCARDED_OUTPUT.cluster_format:
+            service.definition.container.discard_output = False
+            why = "the output is stored, because a BBS member runs an earlier release"
+            service.left_out(service.fields.members["logging"], "logging", why, breaking=True)

@@ -12,6 +12,7 @@ from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.files import values
 from diegod.specs.compose.files.parts import ComposeError, ComposeMap, ComposePart, listed, mapping
 from diegod.specs.compose.networking.network_modes import mode_of
+from diegod.specs.compose.networking.network_options import report_driver_options
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
 from diegod.specs.compose.storage.named_volumes import is_external
 from diegod.specs.extra_hosts import extra_host_entry
@@ -22,8 +23,8 @@ _ADDRESSES = "containers get their addresses from their cell: use the service's 
 _NO_EQUIVALENT = "a network only connects and separates services, and has no settings"
 #: Setting of a service's network, or of a top-level network -> why it is ignored.
 _IGNORED = dict.fromkeys(("ipv4_address", "ipv6_address", "link_local_ips", "ipam"), _ADDRESSES)
-#: Settings of a top-level network that make no difference to its services.
-_HARMLESS = ("name", "driver", "labels", "attachable", "external", "internal")
+#: Settings of a top-level network that are applied, or make no difference to its services.
+_HARMLESS = ("name", "driver", "labels", "attachable", "external", "internal", "driver_opts")
 
 
 def add_alias(lrp: LrpDefinition, alias: str) -> str:
@@ -117,7 +118,11 @@ def report_networks(networks: ComposeMap, log: ConversionReport) -> None:
         path = f"networks.{name}"
         with log.refusing(networks.keys[name], path):
             settings = mapping(part)
-            declared_name(name, settings)
+            if declared_name(name, settings) == "none":
+                why = "this is an ordinary network with outbound access: use `network_mode: none`"
+                log.add(part.place, path, Conversion.CHANGED, why, breaking=True)
+            if options := settings.get("driver_opts"):
+                report_driver_options(options, f"{path}.driver_opts", log)
             if internal := settings.get("internal"):
                 values.truth(internal)  # `network_modes` applies it
             for key, place in settings.keys.items():

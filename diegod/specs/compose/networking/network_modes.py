@@ -32,8 +32,14 @@ def mode_of(fields: ComposeMap) -> ContainerOptions.NetworkMode.ValueType:
 
 def is_internal(service: ComposeService) -> bool:
     """Whether all networks of the service are internal."""
+    flags = [each.get("internal") for each in networks_of(service)]
+    return bool(flags) and all(each is not None and values.truth(each) for each in flags)
+
+
+def networks_of(service: ComposeService) -> list[ComposeMap]:
+    """Return the top-level settings of each network that the service is in."""
     if _text(service.fields, _KEY) not in ("", "default"):
-        return False
+        return []
     part = service.fields.get("networks")
     if part is None or _is_empty(part):
         names = [DEFAULT_NETWORK]
@@ -44,8 +50,8 @@ def is_internal(service: ComposeService) -> bool:
             else [values.text(each) for each in listed(part)]
         )
     networks = (service.around.networks.get(name) for name in names)
-    flags = (each.get("internal") if isinstance(each, ComposeMap) else None for each in networks)
-    return all(each is not None and values.truth(each) for each in flags)
+    empty = ComposeMap({}, service.fields.place, {})
+    return [each if isinstance(each, ComposeMap) else empty for each in networks]
 
 
 def _network_mode(service: ComposeService, part: ComposePart, path: str) -> None:

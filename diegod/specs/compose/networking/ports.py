@@ -16,6 +16,7 @@ from diegod.models.network.published_ports import claim_of
 from diegod.specs.compose.files import values
 from diegod.specs.compose.files.parts import ComposeError, ComposeMap, ComposePart, listed
 from diegod.specs.compose.networking.network_modes import is_internal, mode_of
+from diegod.specs.compose.networking.network_options import default_host_ip
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
 from diegod.specs.port_syntax import (
     PortRequest,
@@ -28,9 +29,11 @@ from diegod.v1.definition_pb2 import ContainerOptions, LrpDefinition, PortMappin
 
 _PORT_NAME = re.compile(r"[a-z0-9_]+")
 _NO_OTHERS = "only TCP and UDP can reach a container: run this service directly on the host"
+_ALL_ADDRESSES = ("0.0.0.0:", "[::]:")
 #: Routers serve these themselves, so they stay there even next to a UDP port (HTTP/3).
 _HTTP_PORTS = (80, 443)
-_SMTP_PORT = 25
+#: Mail servers and forward proxies relay for clients with private addresses, as routers have.
+_RELAY_PORTS = (25, 465, 587, 3128)
 #: For a port that the file binds to an address without a number. Linux uses none of these for
 #: outgoing connections.
 _CHOSEN_PORTS = range(10_000, 20_000)
@@ -62,6 +65,7 @@ class _Entry:
     path: str
     name: str = ""
     has_host_mode: bool = False
+    names_all_addresses: bool = False  # so the address of its network does not apply
 
 
 def ports(service: ComposeService, part: ComposePart, path: str) -> None:
@@ -83,6 +87,13 @@ def ports(service: ComposeService, part: ComposePart, path: str) -> None:
     if is_internal(service):
         service.changed(part, path, "as in Docker, nothing is published from an internal network")
         return
+    if host_ip := default_host_ip(service):
+        entries = [
+            each
+            if each.names_all_addresses or each.request.host_ip
+            else replace(each, request=replace(each.request, host_ip=host_ip))
+            for each in entries
+        ]
     if len(entries) > limits.PORTS_MAX:
         entries = _joined(entries)
     declared = _declarable(entries)
@@ -197,13 +208,13 @@ def _publish_on_routers(service: ComposeService, lrp: LrpDefinition, entry: _Ent
             lrp.routes.tcp.add(external_port=external, port=port)
     claim = claim_of(entry.request.published_at(entry.request.outside[0]))
     why = f"port {claim} is published on the cluster's routers, which hide the client's address"
-    is_smtp = entry.request.outside[0] == _SMTP_PORT
-    if is_smtp:
+    is_relay = entry.request.outside[0] in _RELAY_PORTS
+    if is_relay:
         why += (
             ". Spam filters and relay rules need it: "
-            f"write {{target: {inside[0]}, published: {_SMTP_PORT}, mode: host}}"
+            f"write {{target: {inside[0]}, published: {entry.request.outside[0]}, mode: host}}"
         )
-    service.changed(entry.part, entry.path, why, breaking=is_smtp)
+    service.changed(entry.part, entry.path, why, breaking=is_relay)
 
 
 def _publish_on_cell(service: ComposeService, lrp: LrpDefinition, entry: _Entry) -> None:
@@ -278,7 +289,10 @@ def _entries(service: ComposeService, part: ComposePart, path: str) -> Iterator[
 def _entry(part: ComposePart, path: str) -> _Entry:
     """Parse one entry of `ports`. Raises ComposeError or ValueError."""
     if not isinstance(part, ComposeMap):
-        return _Entry(parse_ports(values.text(part)), part, path)
+        short = values.text(part)
+        return _Entry(
+            parse_ports(short), part, path, names_all_addresses=short.startswith(_ALL_ADDRESSES)
+        )
 
     def text(key: str) -> str:
         found = part.get(key)
@@ -295,9 +309,9 @@ def _entry(part: ComposePart, path: str) -> _Entry:
         parse_host_ip(text("host_ip")),
     )
     name = text("name").lower()
-    return _Entry(
-        request, part, path, name if _PORT_NAME.fullmatch(name) else "", text("mode") == "host"
-    )
+    name = name if _PORT_NAME.fullmatch(name) else ""
+    names_all = bool(text("host_ip")) and not request.host_ip
+    return _Entry(request, part, path, name, text("mode") == "host", names_all)
 
 
 NETWORK_FIELDS: dict[str, ServiceFieldReader] = {"ports": ports, "expose": expose}

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Collection, Mapping
+from dataclasses import replace
 from pathlib import PurePosixPath
 
 from diegod.models.definitions.volume_locations import LOCAL
@@ -24,7 +25,9 @@ def add_named(service: ComposeService, entry: MountEntry, key: str) -> None:
     settings = mapping(around.volumes.members[key])
     name, external = volume_name(around.project, around.volumes, key), is_external(settings)
     driver, options = ("", {}) if external else _driver(settings)
-    if not driver and {"bind", "rbind"} & set(options.get("o", "").split(",")):
+    mount_options = set(options.get("o", "").split(","))
+    entry = replace(entry, read_only=entry.read_only or "ro" in mount_options)
+    if not driver and {"bind", "rbind"} & mount_options:
         _bind(service, entry, settings, options.get("device", ""))
         service.mounts.replaced.append((entry, name))
         return

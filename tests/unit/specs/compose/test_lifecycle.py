@@ -19,8 +19,8 @@ CELL_MB = 8000
 @pytest.mark.parametrize(
     ("fields", "on_success", "restarts"),
     [
-        ("user: me", CrashPolicy.FINISH, None),
-        ("restart: ''", CrashPolicy.FINISH, None),
+        ("user: me", CrashPolicy.FINISH, 0),
+        ("restart: ''", CrashPolicy.FINISH, 0),
         ("restart: 'no'", CrashPolicy.FINISH, 0),
         ("restart: on-failure", CrashPolicy.FINISH, None),
         ("restart: on-failure:3", CrashPolicy.FINISH, 3),

@@ -54,7 +54,7 @@ def test_a_port_is_published_on_the_routers_or_on_the_cell(
 
 @pytest.mark.parametrize(
     ("port", "is_breaking"),
-    [("'25:25'", True), ("'587:587'", False), ("{target: 25, published: 25, mode: host}", False)],
+    [("'25:25'", True), ("'993:993'", False), ("{target: 25, published: 25, mode: host}", False)],
 )
 def test_a_mail_server_needs_the_address_of_its_clients(
     tmp_path: Path, port: str, is_breaking: bool

@@ -98,6 +98,8 @@ def test_each_field_is_converted_to_the_definition(
     for known, _ in said.ListFields():
         if known.name not in ("metric_tags", "container", "update"):
             wanted.ClearField(known.name)  # type: ignore[arg-type]
+    if said.HasField("crash_policy") or said.HasField("check_definition"):
+        wanted.update.ClearField("on_failure")  # the service does not look like a one-off command
     wanted.MergeFrom(said)
     assert made(tmp_path, fields) == wanted
 
