@@ -48,7 +48,7 @@ class SharedSettings:
         arguments = " ".join(proxy.definition.action.run.args)
         self.traefik |= _lowered(dict(re.findall(r"--([\w.-]+)[= ]([^-\s]\S*)", arguments)))
         # acme-companion shares vhost.d as a named volume, which has no rules of the user.
-        binds = {each.target for each in (*proxy.local_mounts, *proxy.host_mounts)}
+        binds = {x.target for x in proxy.local_mounts} | {x.target for x in proxy.host_mounts}
         for target in sorted(binds | (proxy.mounts.targets & {"/etc/nginx/htpasswd"})):
             if _NGINX_RULES.fullmatch(target):
                 self.nginx = f"{target} of {proxy.name}"

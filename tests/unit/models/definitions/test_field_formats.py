@@ -20,7 +20,7 @@ def test_each_cell_feature_added_after_format_3_is_mapped_to_its_fields() -> Non
         features.BACKGROUND_PROCESSES,
         features.DEFAULT_ISOLATION,
     }
-    of_later_formats = {features.SHARED_NETWORKS, features.BACKEND_CHOICE}
+    of_later_formats = {features.SHARED_NETWORKS, features.BACKEND_CHOICE, features.DISCARD_OUTPUT}
     assert FIELDS_OF_FEATURE.keys() == newer - without_fields - of_later_formats
 
 
