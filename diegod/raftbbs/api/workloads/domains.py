@@ -10,25 +10,27 @@ from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.limits import DOMAIN_TTL_S_MAX, PRIORITY_MAX, QUOTA_MEMORY_MB_MAX
 from diegod.models.network.allow_rules import changed_access
 from diegod.models.network.claims import ANY_HOST
+from diegod.models.network.enforcement import can_isolate_by_default
 from diegod.models.network.host_names import hostname_problems
+from diegod.models.network.reachability import AccessPolicy
 from diegod.models.validation import field_rules as rules
 from diegod.models.validation.allow_rules import allow_rule_problems
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.dependency_rules import job_problems
 from diegod.models.validation.egress_rules import egress_rules
 from diegod.raftbbs.api.auth.permissions import require_admin
+from diegod.raftbbs.api.cluster.network_policy import network_policy
 from diegod.raftbbs.api.git.preview_domains import preview_quotas_mb
 from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
 from diegod.raftbbs.api.workloads.paused_repairs import kept_while_stale
-from diegod.raftbbs.core.cluster.isolation_default import isolating_members
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_6
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.v1 import domain_pb2 as api
 from diegod.v1.definition_pb2 import DomainQuota
-from diegod.v1.record_pb2 import Domain, Task
+from diegod.v1.record_pb2 import Cell, Domain, NetworkNode, Task
 
 _SERVICE = "diegod.v1.DomainService"
 
@@ -217,10 +219,13 @@ async def statuses_of(
         of(name)
     async for instance in kept_while_stale(state, summary):
         of(instance.domain).would_be_removed.append(instance)
-    by_default = bool(isolating_members(state))
-    for status in statuses.values():
-        has_own = status.domain.HasField("isolated")
-        status.isolated = status.domain.isolated if has_own else by_default
+    policy = AccessPolicy(network_policy(state))
+    nodes = {node.cell_id: node for node in state.scan(NetworkNode)}
+    is_enforced = all(
+        can_isolate_by_default(each, nodes.get(each.cell_id)) for each in state.scan(Cell)
+    )
+    for name, status in statuses.items():
+        status.isolated = policy.is_closed(name) if is_enforced else policy.is_isolated(name)
         own = status.domain.quota if status.domain.HasField("quota") else None
         status.quota.CopyFrom(effective_quota(own, quota or DomainQuota()))
     if any(each.domain.confined for each in statuses.values()):
