@@ -214,9 +214,10 @@ def _describe(app: LockedApp, target: PushTarget, prepared: PreparedPush) -> Non
     for name, command in commands_of(prepared.config).items():
         origin = " (detected)" if command.removeprefix(prefix) == detected.get(name) else ""
         if origin or name != RELEASE:
-            app.detail(f"{name}{origin}: {command or 'the command of the image'}")
+            shown = command if origin else app.caller.shown_command(command)
+            app.detail(f"{name}{origin}: {shown or 'the command of the image'}")
     for each in prepared.config.schedules:
-        app.detail(f"schedule {each.name} ({each.cron}): {each.command}")
+        app.detail(f"schedule {each.name} ({each.cron}): {app.caller.shown_command(each.command)}")
     for name, variables in app_bindings(prepared.config, app.name).items():
         app.detail(f"database {name}: {', '.join(variables)}")
     for note in prepared.notes:

@@ -203,7 +203,8 @@ async def _run_release_command(app: LockedApp, release: Release, like: LrpDefini
         return
     if cell_id := app.lock.app.staging_cell_id:  # it has already unpacked the image
         definition.placement.preferences.add(constraint=f"cell = {cell_id}")
-    app.step(f"Running the release command: {release.config.release_command}")
+    command = app.caller.shown_command(release.config.release_command)
+    app.step(f"Running the release command: {command}")
     databases = app_bindings(release.config, app.name)
     try:
         async with lock_waits_reported(app.caller, app.client, app.domain, databases):
