@@ -106,6 +106,7 @@ class CellNetwork:
         self._bridge_inputs: object = None
         self._backend_inputs: object = None
         self._routes_bridges = True
+        self.backends_without_egress: Collection[str] = ()
         self._is_ready = False
         self._has_written = False
         self._has_started_empty = False
@@ -350,6 +351,11 @@ class CellNetwork:
             self._settings.tunnels,
             *dns,
             routes_bridges=self._routes_bridges,
+            bridges_without_egress=tuple(
+                backend.bridge_network().bridge
+                for name, backend in self.membership.backends.items()
+                if name in self.backends_without_egress
+            ),
         )
 
     async def _open_firewall(self) -> None:

@@ -18,6 +18,7 @@ from diegod.contracts.backend import DNS_QUERIES_PER_S_MAX
 from diegod.contracts.network import DOCKER_RESOLVER, BridgeNetwork
 from diegod.models.network.container_ipv6 import CONTAINER_RANGE_6
 from diegod.models.network.floating import ROUTER_MARK
+from diegod.models.network.public_ranges import NOT_INTERNET
 from diegod.models.network.services import NETWORK as SERVICE_RANGE
 from diegod.wireguard.addresses import NETWORK as MESH_RANGE
 
@@ -148,6 +149,9 @@ class RuleFrame:
     dns_port: int
     #: The bridge table is installed, so all packets between containers pass this table.
     routes_bridges: bool = True
+    #: The bridges of backends that have no egress rules, which would keep a preview from private
+    #: addresses. This table does that for their confined containers.
+    bridges_without_egress: tuple[str, ...] = ()
 
 
 def set_for(name: str, address: str) -> str:
@@ -309,6 +313,11 @@ def _nat_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
             f"ip daddr @{SUBNETS} goto to_container",
             f"ip saddr @{INTERNAL} goto refuse",
             f"ip daddr @{HOSTS} goto to_host",
+            *(
+                f'iifname "{bridge}" ip saddr @{CONFINED} ip daddr {{ {", ".join(NOT_INTERNET)} }} '
+                "goto refuse"
+                for bridge in frame.bridges_without_egress
+            ),
         ],
     )
     yield from _ipv6_chains()

@@ -6,7 +6,7 @@ from ipaddress import ip_network
 
 _ALL = {4: "0.0.0.0/0", 6: "2000::/3"}
 #: The cluster's virtual IPs are in the last one.
-_NOT_INTERNET = (
+NOT_INTERNET = (
     *("0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16"),
     *("172.16.0.0/12", "192.168.0.0/16", "198.18.0.0/15", "224.0.0.0/3"),
 )
@@ -15,7 +15,7 @@ _NOT_INTERNET = (
 def public_ranges(excluded: Iterable[str] = ()) -> list[str]:
     """Return the internet's address ranges, without the networks in `excluded`."""
     networks = []
-    for text in (*_NOT_INTERNET, *excluded):
+    for text in (*NOT_INTERNET, *excluded):
         with suppress(ValueError):  # a machine can be known by its name
             networks.append(ip_network(text, strict=False))
     ranges = []

@@ -433,7 +433,7 @@ def _domain(
     rules: Iterable[EgressRule] = row.egress_rules
     if row.confined and name in preview_domains(state):
         found = backend_of(state.cell(cell_id) or Cell(), backend, rootfs_provider)
-        if found is None or "egress" not in found.unsupported_options:  # it would not start them
+        if found is None or "egress" not in found.unsupported_options:  # else the cell's table
             rules = preview_egress(state, row)
     return Domain(egress_rules=rules, quota=effective_quota(row.quota, default_quota))
 

@@ -5,6 +5,7 @@ import json
 import random
 import socket
 from contextlib import ExitStack
+from dataclasses import replace
 
 import pytest
 
@@ -61,11 +62,11 @@ class Host:
         with self.namespace.entered():
             return asyncio.run(coroutine)
 
-    def write(self, plan):
+    def write(self, plan, frame=FRAME):
         with self.namespace.entered():
             text = ruleset.bridge_table_text(FRAME.table, [(BRIDGE, host_view.mac_of("dg1"))])
         self.run(self.table.write_bridge_table(text))
-        self.run(self.table.write(FRAME, plan.elements))
+        self.run(self.table.write(frame, plan.elements))
 
     def is_intact(self):
         with self.namespace.entered():
@@ -192,6 +193,27 @@ def test_a_confined_domain_reaches_no_host_port_of_another_domain(host, address)
                 (slot, port) for slot in callers if is_refused(callers[slot], address, port)
             }
     assert refused == {(3, 7000), (3, 61005)}
+
+
+def test_without_egress_rules_a_confined_domain_reaches_no_private_address(host):
+    public, private = "198.51.100.2", "192.168.77.2"
+    wiki, blog, own = (host.container(slot) for slot in (2, 3, 4))
+    view = ClusterView([container(2, "wiki"), container(3, "blog"), container(4, "blog")])
+    plan = view.receive(policy=confined())
+    with new_namespace() as outside, outside.socket(socket.SOCK_STREAM) as listener:
+        host.namespace.connect("wan0", outside, "198.51.100")
+        host.namespace.run(f"ip route add default via {public}")
+        outside.run(f"ip address add {private}/32 dev lo")
+        listener.bind(("", 80))
+        listener.listen()
+        host.write(plan)
+        assert not is_refused(blog, private, 80)
+        host.write(plan, replace(FRAME, bridges_without_egress=(BRIDGE.bridge,)))
+        refused = [
+            is_refused(*each, 80) for each in ((blog, private), (blog, public), (wiki, private))
+        ]
+        assert refused == [True, False, False]
+        assert source_seen(blog, ("10.48.1.4", 9000), own, 9000)
 
 
 def test_a_udp_flow_moves_when_its_instance_is_gone(any_host):
