@@ -344,8 +344,9 @@ class NetworkSettings:
     isolate_domains: bool | None = setting(
         None,
         rules.auto_or(rules.boolean),
-        "on BBS members: isolate every domain that has no setting of its own. It applies while "
-        "any member has it set to true. `auto`: follow the other members",
+        "on BBS members: apply `diegod domain isolate`, which also closes shared networks, to "
+        "every domain that has no setting of its own. It applies while any member has it set to "
+        "true. `auto`: follow the other members. Otherwise, new domains have the default isolation",
     )
     manage_firewall: bool = setting(
         True,

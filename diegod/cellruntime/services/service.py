@@ -102,6 +102,9 @@ class CellServices:
             return bool(await backends[name].handles())
 
         self._network.membership.has_containers = has_containers
+        self._network.backends_without_egress = [
+            name for name, each in backends.items() if "egress" not in each.capabilities.options
+        ]
         problems = [
             await _problem_of(self._open_network(joining)),
             await _problem_of(self._open_dns(redirecting)),
