@@ -107,7 +107,8 @@ def _compared(
 
 def start_nginx(dev: Dev, directory: Path) -> str:
     """Return the address to which the router connects."""
-    spec = wrk.nginx_spec(directory) | {"routes": {"http": [{"hostname": HOST}]}}
+    route = {"hostname": HOST, "https_redirect": False}
+    spec = wrk.nginx_spec(directory) | {"routes": {"http": [route]}}
     (directory / "web.json").write_text(json.dumps(spec))
     dev.run("apply", str(directory / "web.json"), timeout_s=120).succeeded()
     net = dev.run("lrp", "ps", "web", "-o", "json").succeeded().record["net_info"]

@@ -60,13 +60,16 @@ class Site:
         return self.dev.run(*arguments, given=given, timeout_s=_COMMAND_S).succeeded()
 
     def start(self, name: str, app: str, *flags: str, instances: int = 1) -> str:
-        """Run `django`, `express` or `grpc` as an LRP with a route, and return its host name."""
+        """Run `django`, `express` or `grpc` as an LRP with a route, and return its host name.
+
+        The route also serves plain HTTP, unless the flags redirect it or set a password.
+        """
         host = f"{name}.{ZONE}"
         self.started.append(name)
         self.run(
             *("lrp", "run", name, "--image", IMAGE, "-n", str(instances), "-m", "256"),
             *("--port", "8080", "--check", "tcp:8080", "--min-healthy-ms", "200"),
-            *("--route", host, *flags, "--", *COMMANDS[app]),
+            *("--route", host, "--no-https-redirect", *flags, "--", *COMMANDS[app]),
         )
         until(f"a route to {name}", lambda: self.request(host).status not in (404, 503))
         return host

@@ -43,9 +43,9 @@ def test_basic_authentication_picks_up_changes_to_its_secret(site: Site) -> None
     until("the application responds", lambda: status("bcrypt") == 200)
     assert site.request(host, tls=True).headers["WWW-Authenticate"].startswith("Basic realm=")
     assert status("bcrypt", "wrong") == 401
-    assert "authorization" not in site.request(host, headers=login("sha512")).json["headers"]
-    site.run("route", "set", host, "--https-redirect")
-    until("HTTP is redirected before the prompt", lambda: site.request(host).status == 301)
+    seen_by_app = site.request(host, tls=True, headers=login("sha512")).json
+    assert "authorization" not in seen_by_app["headers"]
+    assert site.request(host).status == 301, "HTTP is redirected before the prompt"
     site.run("secret", "set", "staff", "ann=-", given=b"first\n")
     until("the new user can sign in", lambda: status("ann", "first") == 200)
     site.run("secret", "set", "staff", "ann=-", given=b"second\n")
@@ -113,25 +113,27 @@ def test_a_rollback_to_a_deleted_secret_closes_the_route(site: Site) -> None:
     site.run("secret", "rm", "former")
     until("the route is open", lambda: site.request(host).status == 200)
     site.run("lrp", "rollback", "former")
-    until("the route is closed", lambda: b"Signing in" in site.request(host).body)
-    assert site.request(host, headers=login("ann")).status == 503
+    until("the route is closed", lambda: b"Signing in" in site.request(host, tls=True).body)
+    assert site.request(host, tls=True, headers=login("ann")).status == 503
     until("status reports it", lambda: 'secret "former"' in site.run("status").out)
     assert site.router.is_ready()  # one route must not take the router out of a load balancer
     site.run("secret", "set", "former", "ann=-", given=PASSWORD.encode())
-    until("the route works", lambda: site.request(host, headers=login("ann")).status == 200)
+    until(
+        "the route works", lambda: site.request(host, tls=True, headers=login("ann")).status == 200
+    )
 
 
 def test_no_spelling_of_a_path_bypasses_its_allow_list(site: Site) -> None:
     host = site.start("office", "express")
     assert site.request(host, "/PAGE").body.startswith(b"<p>")  # Express ignores case
     site.run("lrp", "update", "office", "--route", f"{host}/page", "--allow-from", "192.0.2.0/24")
-    until("the path is protected", lambda: site.request(host, "/page").status == 403)
+    until("the new route redirects", lambda: site.request(host, "/page").status == 301)
     forged = {"X-Forwarded-For": "192.0.2.1", "X-Real-IP": "192.0.2.1"}
     for path in ("/page", "/PAGE", "/page/", "//page", "/%70age", "/x/../page", "/page;x"):
         assert site.request(host, path, headers=forged, tls=True).status == 403, path
     assert site.request(host, "/a//b/../%63;d").json["path"] == "/a//b/../%63;d"
     site.run("route", "set", f"{host}/page", "--allow-from", "127.0.0.1")
-    until("the client is allowed", lambda: site.request(host, "/page").status == 200)
+    until("the client is allowed", lambda: site.request(host, "/page", tls=True).status == 200)
 
 
 def test_maintenance_and_error_pages_outlast_updates(site: Site, tmp_path: Path) -> None:

@@ -56,7 +56,7 @@ def test_an_earlier_router_ignores_safe_options_and_withholds_protected_routes(s
     )
     assert f"does not serve {host}/admin, which requires allow-from" in added.err
     until("the route is withheld", lambda: earlier.request(host, "/admin").status == 503)
-    until("the route is protected", lambda: site.request(host, "/admin").status == 403)
+    until("the route is protected", lambda: site.request(host, "/admin", tls=True).status == 403)
 
     def statuses() -> list[int]:
         requests = (
@@ -103,7 +103,7 @@ def test_the_file_emitter_withholds_a_route_whose_option_its_proxy_lacks(site, t
     with router(site.dev, directory, port, *settings, node_id="filing") as process:
         until("the router is ready", process.is_ready)
         until("the route is written", lambda: written() == ({"sticky": True}, 1))
-        warning = f"serves {host} without compress"
+        warning = f"serves {host} without https-redirect, compress"
         until("the router reports", lambda: warning in site.run("route", "show", host).err)
         changed = site.run("route", "set", host, "--allow-from", ELSEWHERE)
         assert f"does not serve {host}, which requires allow-from" in changed.err

@@ -108,7 +108,9 @@ def test_another_containers_request_finishes_and_its_idle_connection_is_ignored(
 
 def test_without_a_check_an_update_waits_until_the_new_instance_listens(site: Site) -> None:
     host = f"late.{ZONE}"
-    run_without_check(site, "late", "express", "--route", host, "--port", "9999")
+    run_without_check(
+        site, "late", "express", "--route", host, "--no-https-redirect", "--port", "9999"
+    )
     until("the first version", lambda: site.request(host).status == 200, within_s=_WAIT_S)
     with ThreadPoolExecutor(1) as pool:
         changes = ("-e", "VERSION=2", "-e", "DELAY_S=12")
@@ -162,7 +164,7 @@ def test_an_update_to_an_app_on_localhost_is_rolled_back(site: Site) -> None:
         "action": {"run": {"path": path, "args": arguments}},
         "environment_variables": {"ADDRESS": "127.0.0.1"},
         "ports": [{"container_port": 8080}],
-        "routes": {"http": [{"hostname": host}]},
+        "routes": {"http": [{"hostname": host, "https_redirect": False}]},
         "update": {"min_healthy_ms": 200, "progress_deadline_ms": 5000},
     }
     done = site.dev.run("lrp", "apply", "-", given=json.dumps(spec).encode(), timeout_s=180)

@@ -73,6 +73,7 @@ def test_route_options_modify_and_limit_requests(site: Site, app: str, tmp_path)
     host = site.start(f"{app}-api", app)
     site.run(
         *("lrp", "update", f"{app}-api", "--route", f"{host}/v1", "--strip-prefix", "--compress"),
+        "--no-https-redirect",
         *("--request-header", "X-Tenant: 100% $HOME", "--response-header", "X-Frame-Options: DENY"),
         *("--response-timeout", "2s", "--max-body", "1m"),
     )

@@ -80,13 +80,14 @@ def test_a_compose_file_sets_and_removes_routes(site, tmp_path):
     admin = {"hostname": host, "path": "/admin", "allow_from": [ELSEWHERE]}
     try:
         up(host, {**admin, "error_pages": {"403": "denied.html"}})
-        until("the site is served", lambda: site.request(host).status == 200)
-        assert site.request(host, "/admin").body == b"<p>Staff only</p>"
+        until("the site is served", lambda: site.request(host, tls=True).status == 200)
+        assert site.request(host).status == 301
+        assert site.request(host, "/admin", tls=True).body == b"<p>Staff only</p>"
         before = instances(site, "web", "-d", "shop")
         site.run("route", "set", host, "--response-header", "X-Option: on")
         up(host)
-        until("/admin is open", lambda: site.request(host, "/admin").status == 200)
-        assert site.request(host).headers["X-Option"] == "on"
+        until("/admin is open", lambda: site.request(host, "/admin", tls=True).status == 200)
+        assert site.request(host, tls=True).headers["X-Option"] == "on"
         assert instances(site, "web", "-d", "shop") == before
     finally:
         site.dev.run("compose", "-f", str(file), "down")

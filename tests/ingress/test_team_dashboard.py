@@ -275,7 +275,9 @@ def test_no_workload_gets_the_requests_for_the_dashboard(team):
             done.err
         )
     run_service(team, "wildcard", "shop", "--route", f"*.{ZONE}", "--route", f"own.{ZONE}")
-    until("the wildcard is served", lambda: team.site.request(f"any.{ZONE}").status == 200)
+    until(
+        "the wildcard is served", lambda: team.site.request(f"any.{ZONE}", tls=True).status == 200
+    )
     assert team.request("/session").status == 401
     assert team.request("/index.html").headers["Strict-Transport-Security"]
     assert team.site.request(HOST).headers["Location"] == f"{team.url}/"

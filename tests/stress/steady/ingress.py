@@ -73,7 +73,8 @@ def _moves(site: Site) -> Iterator[tuple[str, Callable[[], object]]]:
 
     yield "route options", command("route", "set", _HOST, "--compress", "--hsts", "1d")
     yield "rolling update", command("lrp", "update", "blue", "-e", "VERSION=2")
-    yield "route added", command("lrp", "update", "green", "--route", f"{_HOST}/b", "--compress")
+    added = ("--route", f"{_HOST}/b", "--compress", "--no-https-redirect")
+    yield "route added", command("lrp", "update", "green", *added)
     yield "router restarted", partial(_restart_router, site, terminate)
     canary = ("--canaries", "1", "--canary-percent", "50")
     yield "canary", command("lrp", "update", "blue", "-e", "VERSION=3", *canary)
