@@ -89,6 +89,7 @@ def copy_volume_and_image(site):
     site.run("image", "import", str(archive), "--name", "plain:1", "--wait")
 
 
+@pytest.mark.ci
 def test_a_capture_has_no_canary_even_while_the_port_is_closed(terminal):
     with ExitStack() as stack:
         first, second = made = stack.enter_context(machines(2, PUBLIC_NETWORK))
