@@ -162,6 +162,7 @@ def test_branch_previews_are_created_isolated_updated_and_removed(cluster, forge
     assert (shown["schedules"], len(shown["instances"])) == ([], 1)
     assert cluster.run("db", "shell", f"postgres-{slash}", "-d", DOMAIN, *TABLES).out == "0\n"
     assert connects(cluster, slash, DOMAIN, f"postgres-{slash}", 5432)
+    cluster.run("domain", "isolate", "default", "--off")
     assert connects(cluster, "index", "packages", "store.default.internal", 8080)
     assert not connects(cluster, slash, DOMAIN, "store.default.internal", 8080)
     check_egress(cluster, slash)

@@ -96,7 +96,7 @@ LEFT_OUT: dict[str, Ignored] = {
         "search domains are not applied: use full host names, or `extra_hosts`",
         lambda part: bool(set(values.texts(part)) - {"", "."}),
     ),
-    "external_links": Ignored("use NAME.PROJECT.internal to reach another project's service", True),
+    "external_links": Ignored("share a network to reach another project's service", True),
     "gpus": Ignored(_GPU, True),
     "ipc": Ignored(
         f"{_NAMESPACE.format('IPC')}: for more shared memory, set `shm_size`",
