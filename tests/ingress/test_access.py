@@ -74,8 +74,9 @@ def test_the_router_of_diegod_dev_protects_automatic_host_names(site: Site) -> N
     site.run("secret", "set", "local", "ann=-", given=PASSWORD.encode())
     host = site.start("local", "express")
     site.run("lrp", "update", "local", "--route", f"{host}/page", "--basic-auth", "local")
-    until("the automatic name needs a password", lambda: status("/page", {}) == 401)
-    assert (status("/page", login("ann")), status("/PAGE", {}), status("/", {})) == (200, 403, 200)
+    # During a reload, the old and the new HAProxy both accept connections for a moment.
+    requests = (("/page", {}), ("/page", login("ann")), ("/PAGE", {}), ("/", {}))
+    until("the password applies", lambda: [status(*x) for x in requests] == [401, 200, 403, 200])
     site.run("route", "maintenance", "local.localhost", "on")
     until("the automatic name is closed", lambda: status("/", {}) == 503)
     site.run("route", "maintenance", "local.localhost", "off")

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from copy import deepcopy
 
 from diegod.models.network.exposure import has_automatic_hostname, is_public_port
-from diegod.models.network.route_options import is_protected, same_route
+from diegod.models.network.route_options import NO_CLIENT, is_protected, same_route
 from diegod.specs.apps.route_protection import (
     combined_protection,
     common_networks,
@@ -23,7 +23,7 @@ from diegod.v1.record_pb2 import DesiredLrp
 
 #: Addresses of the discard prefix (RFC 6666). The second replaces an allow-list, so that the route
 #: does not open to all clients later.
-CLOSED, _CLOSED_LIST = ["100::/128"], ["100::1/128"]
+CLOSED, _CLOSED_LIST = [NO_CLIENT], ["100::1/128"]
 
 
 def app_limit(
