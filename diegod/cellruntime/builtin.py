@@ -72,7 +72,7 @@ def diegod_backends() -> Iterator[BackendPlugin]:
         description="runs plain host processes, without isolation; does not need root",
         capabilities=Capabilities(
             *("none: plain processes", False, False, False),
-            options=frozenset({"standard_input", "terminal"}),
+            options=frozenset({"standard_input", "terminal", "discard_output"}),
             secrets=frozenset({"secret_variables"}),
         ),
         settings_schema=_EXEC_SETTINGS,

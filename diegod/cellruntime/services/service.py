@@ -103,7 +103,7 @@ class CellServices:
 
         self._network.membership.has_containers = has_containers
         self._network.backends_without_egress = [
-            name for name, each in backends.items() if "egress" not in each.capabilities.options
+            name for name in joining if "egress" not in backends[name].capabilities.options
         ]
         problems = [
             await _problem_of(self._open_network(joining)),
