@@ -223,8 +223,8 @@ class CellServices:
     ) -> None:
         """Wait until a prepared container has its rules and names. Raises BackendError.
 
-        Without them, its first query for `db` could resolve to the `db` of another domain, and
-        outsiders could connect to its private host ports.
+        Without them, its first query for `db` would fail, and outsiders could connect to its
+        private host ports.
         """
         directory, container = self._feed.directory, local_container(address, definition, ports)
         if container is None or backend not in self._network.membership.backends:
