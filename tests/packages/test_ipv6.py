@@ -118,6 +118,7 @@ def test_egress_restrictions_apply(m1, restriction, expected):
 def test_an_isolated_domain_is_closed_at_ipv6_addresses(ipv6_site, m1):
     for host in ipv6_site.hosts.values():  # see the page's limitations
         host.run("sysctl -e net.bridge.bridge-nf-call-ip6tables=0")
+    m1.run("diegod domain isolate shop --off")
     m1.run(f"diegod lrp run db -d shop -p 0:8080 -p 7000-7001:8080-8081 -- {SERVER}")
     [(address, port)] = places(m1, "db")
     targets = (f"[{address}]:{port}", f"[{address}]:7000")
