@@ -85,8 +85,8 @@ def test_nginx_serves_the_apps_of_two_other_projects(compare: Comparison, tmp_pa
             "by its container": project.await_page(18070, f"/{blog.directory.name}-blog-1"),
             "between the apps": blog.await_output("blog", "wget -qO- wiki:8000"),
             "a service outside the network": project.get(18070, "/db"),
-            "its address": blog.shell("blog", f"wget -T 5 -qO- {wiki_db}:8000 || echo failed"),
-            "from such a service": blog.shell("db", "wget -T 5 -qO- wiki:8000 || echo failed"),
+            "its address": blog.shell("blog", f"timeout 5 wget -qO- {wiki_db}:8000 || echo failed"),
+            "from such a service": blog.shell("db", "timeout 5 wget -qO- wiki:8000 || echo failed"),
         }
 
     blog, wiki = "data of blog", "data of wiki"
@@ -115,7 +115,7 @@ def test_projects_reach_neither_the_short_names_nor_the_image_ports_of_others(
         staging.run("up", "-d", "worker")
 
         def fetch(host: str) -> str:
-            return staging.shell("worker", f"wget -T 5 -qO- {host} || echo failed")
+            return staging.shell("worker", f"timeout 5 wget -qO- {host} || echo failed")
 
         found = {"a new project": fetch(address_of(production, "store"))}
         if production.engine is compare.diegod:
