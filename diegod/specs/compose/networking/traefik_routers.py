@@ -119,9 +119,21 @@ def _precedes(other: _Router, router: _Router, route: ProxyRoute) -> bool:
     if other is router or not other.is_protected or other.priority < router.priority:
         return False
     if route.host and other.routes and all(map(_is_exact, other.routes)):
-        above = (x.path.rstrip("/") for x in other.routes if x.host.lower() == route.host.lower())
-        return any(route.path.rstrip("/").startswith(f"{path}/") for path in above)
+        return any(
+            _overlaps(x, route) for x in other.routes if x.host.lower() == route.host.lower()
+        )
     return route.host.lower() in other.rule or "host(" not in other.rule
+
+
+def _overlaps(protected: ProxyRoute, route: ProxyRoute) -> bool:
+    """Whether `route` gets requests that Traefik matches with the prefix of `protected`.
+
+    Traefik's prefix `/admin` also matches `/admin.php`, but a route matches only complete segments.
+    """
+    prefix, path = protected.path or "/", route.path.rstrip("/")
+    if path == prefix.rstrip("/"):
+        return False  # the two routes are merged
+    return path.startswith(prefix) or (prefix.startswith(f"{path}/") and not prefix.endswith("/"))
 
 
 def _is_exact(route: ProxyRoute) -> bool:

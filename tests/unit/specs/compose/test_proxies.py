@@ -228,7 +228,7 @@ def test_a_protected_route_is_added_before_the_route_that_would_expose_it(tmp_pa
         PORT: 81,
         "traefik.http.services.web.loadbalancer.sticky.cookie": True,
         "traefik.http.services.web.loadbalancer.server.scheme": "h2c",
-        "traefik.http.routers.admin.rule": "Host(`a.example`) && PathPrefix(`/admin`)",
+        "traefik.http.routers.admin.rule": "Host(`a.example`) && PathPrefix(`/admin/`)",
         "traefik.http.routers.admin.middlewares": "office",
         "traefik.http.middlewares.office.ipallowlist.sourcerange": "10.0.0.0/8",
         "traefik.tcp.routers.db.rule": "HostSNI(`db.example`)",
@@ -266,6 +266,7 @@ def closed_routes(found: ComposeProject) -> dict[str, bool]:
 
 
 ADMIN = "Host(`a.example`) && PathPrefix(`/admin`)"
+SEGMENT = "Host(`a.example`) && PathPrefix(`/admin/`)"
 EXACT = "Host(`a.example`) && Path(`/admin`)"
 MIDDLEWARES = {
     "traefik.http.middlewares.lan.ipallowlist.sourcerange": "10.0.0.0/8",
@@ -305,8 +306,17 @@ def test_a_protection_without_an_equivalent_closes_the_route(tmp_path: Path, lab
     [
         (router("web", entrypoints="vpn,websecure", tls_options="default"), {"a.example": False}),
         (
-            router("web") | router("admin", ADMIN, middlewares="sso@file"),
+            router("web") | router("admin", SEGMENT, middlewares="sso@file"),
             {"a.example": False, "a.example/admin": True},
+        ),
+        (  # under Traefik, /admin.php is protected too
+            router("web") | router("admin", ADMIN, middlewares="lan"),
+            {"a.example": True, "a.example/admin": False},
+        ),
+        (
+            router("web", ADMIN.replace("admin", "api"))
+            | router("admin", ADMIN, middlewares="lan"),
+            {"a.example/api": False, "a.example/admin": False},
         ),
         (
             router("web", middlewares="sso@file", priority=100) | router("admin", ADMIN),
