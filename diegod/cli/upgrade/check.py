@@ -5,7 +5,7 @@ Only the new version knows which formats it reads, so the check is run from its 
 
 import os
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -66,12 +66,15 @@ async def check(
         bool,
         typer.Option("--machine-only", help="Check only this machine. This needs no context."),
     ] = False,
+    # For 0.6 only: its `upgrade check FILE` runs the new package with this option.
+    timeout_s: Annotated[float | None, typer.Option("--timeout-s", hidden=True, min=0.1)] = None,
 ) -> int:
     """Check for problems that would block an upgrade.
 
     Prints a fix for each problem, and the order in which to upgrade the machines. Changes nothing.
     Exits with status 1 if a problem blocks the upgrade.
     """
+    session = replace(session, timeout_s=timeout_s or session.timeout_s)
     if package is not None:
         scope = ["--machine-only"] if machine_only else []
         return run_unpacked(package, ["upgrade", "check", *scope, *_given_on(session, config)])
@@ -92,7 +95,8 @@ async def check(
 def _given_on(session: Session, config: Path | None) -> list[str]:
     context = ["--context", session.context] if session.context else []
     file = ["--config", str(config)] if config else []
-    return ["-o", session.output.value, "--timeout-s", f"{session.timeout_s:g}", *context, *file]
+    timeout = ["--request-timeout", f"{session.timeout_s:g}s"]
+    return ["-o", session.output.value, *timeout, *context, *file]
 
 
 def _of_machine(config: Path | None) -> Iterator[UpgradeFinding]:
