@@ -16,7 +16,9 @@ from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import FAILED, TIMED_OUT, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.subject import CELL, LRP, TASK, Subject, find
+from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.v1.event_pb2 import WatchRequest
 
@@ -52,7 +54,7 @@ async def wait(
     """Wait until tasks, LRPs, instances or cells reach a state.
 
     Without --for, the command waits until a task is completed, an LRP is healthy, an instance is
-    running, or a cell is present.
+    running, or a cell is present. An LRP that does not exist is gone.
 
     Exits with status 1 if the condition can no longer be met, and 124 on a timeout.
 
@@ -61,7 +63,14 @@ async def wait(
     """
     last: dict[str, str] = {}
     async with session.client() as client:
-        subjects = [await find(client, ref) for ref in refs]
+        subjects = []
+        for ref in refs:
+            try:
+                subjects.append(await find(client, ref))
+            except DeployError as error:
+                if condition != "gone" or error.reason is not Reason.RESOURCE_NOT_FOUND:
+                    raise
+                session.say(f"{one_line(ref)} does not exist")
         waits = [(each, _condition(each, condition)) for each in subjects]
         try:
             async with asyncio.timeout(timeout_s):

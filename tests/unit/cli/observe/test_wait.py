@@ -64,7 +64,7 @@ def test_a_timeout_exits_with_124_and_reports_the_current_state(
     changes = [Change(verb=Change.CHANGED, desired_lrp=lrp.desired_lrp)]
     changes += [Change(verb=Change.CHANGED, actual_lrp=row) for row in lrp.instances]
     watching.watched = [WatchReply(rows=changes, rows_end=True)]
-    result = run("wait", "web", "--for", "healthy", "--timeout-s", "0.2")
+    result = run("wait", "web", "--for", "healthy", "--timeout", "0.2s")
     assert result.status == 124
     assert result.err == "diegod: timed out after 0.2 s: web: 2 of 3 healthy\n"
 
@@ -73,7 +73,7 @@ def test_a_condition_is_not_met_until_all_rows_have_arrived(
     watching: FakeCluster, run: Run
 ) -> None:
     watching.watched = [WatchReply(rows=[]), 0.05]
-    result = run("wait", "cell-1", "--for", "empty", "--timeout-s", "0.3")
+    result = run("wait", "cell-1", "--for", "empty", "--timeout", "0.3s")
     assert result.status == 124
 
 
@@ -99,3 +99,11 @@ def test_a_condition_for_another_resource_kind_is_a_usage_error(
             "gone, rolled-out\n"
         ),
     )
+
+
+@pytest.mark.parametrize("ref", ["removed", "removed/0", "lrp:removed"])
+def test_an_lrp_that_was_removed_before_the_wait_is_gone(watching, run, ref):
+    watching.streams |= {f"{kind}Service/List": [] for kind in ("Task", "Lrp", "Cell")}
+    result = run("wait", ref, "--for", "gone")
+    assert (result.status, result.err) == (0, f"{ref} does not exist\n")
+    assert run("wait", ref).status == 3
