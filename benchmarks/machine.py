@@ -57,7 +57,7 @@ async def _running(machine: Machine, home: Path, tree: Path) -> AsyncIterator[No
     # Without the second variable, `python -m` prefers the packages of the working directory.
     environment |= {"PYTHONPATH": python_path(tree), "PYTHONSAFEPATH": "1"}
     begin = ["init", "prod", "--host", machine.address, "--config", str(settings)]
-    data = ["--data-dir", str(home / "data"), "--wait-s", "0"]
+    data = ["--data-dir", str(home / "data"), "--wait-timeout", "0"]
     begin += ["--role", "bbs", "--role", "cell", "--role", "router"]
     command = [*machine.inside, str(PROGRAM)]
     made = await asyncio.to_thread(

@@ -1,6 +1,6 @@
 """The time from a one-line change until the new version answers through the router.
 
-`diegod push` alternates with `diegod deploy`, which runs `buildah build` on a Dockerfile whose
+`diegod push` alternates with `diegod compose up`, which runs `buildah build` on a Dockerfile whose
 dependencies are a cached layer. Both use the same base images, and a cluster with two cells.
 """
 
@@ -75,9 +75,10 @@ def _measure(directory: Path) -> Iterator[str]:
 
 
 def _compare(cluster: PushCluster, terminal: Terminal, app: GeneratedApp) -> Iterator[str]:
+    compose_file = _write_compose_file(cluster, app.name)
     commands = {
         app.name: f"push {cluster.sources / app.name}",
-        f"{app.name}-baseline": f"deploy --yes {_write_compose_file(cluster, app.name)}",
+        f"{app.name}-baseline": f"compose -f {compose_file} up -d --build",
     }
     times: dict[str, list[float]] = {host: [] for host in commands}
     for version in range(2, 2 + _WARM_UP_ROUNDS + _ROUNDS):
@@ -87,7 +88,7 @@ def _compare(cluster: PushCluster, terminal: Terminal, app: GeneratedApp) -> Ite
             until("the old instance has stopped", lambda: _is_settled(cluster), 90)
     pushed, deployed = (each[_WARM_UP_ROUNDS:] for each in times.values())
     yield rounds(f"{app.name}: diegod push", pushed)
-    yield rounds(f"{app.name}: buildah build and diegod deploy", deployed)
+    yield rounds(f"{app.name}: buildah build and diegod compose up", deployed)
     yield ratio(f"{app.name}: push compared with the baseline", median(pushed), median(deployed))
 
 

@@ -19,9 +19,9 @@ def check_process_limit(run, name):
         "action": {"run": {"path": "sh", "args": ["-c", many]}},
         "max_pids": 4,
     }
-    run("task", "submit", "-", given=json.dumps(task).encode()).succeeded()
+    run("apply", "-", given=json.dumps(task).encode()).succeeded()
     assert run("task", "wait", name).status == 1
-    assert "can't fork" in run("task", "logs", name).err
+    assert "can't fork" in run("logs", name).err
 
 
 def check_cell_limit(run, cell_mb):

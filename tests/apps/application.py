@@ -32,11 +32,11 @@ class Application:
         spec = EXAMPLES / f"{name}.yaml"
         self.prepare(spec, make_image)
         self.site.run("cell", "cordon", FIRST)
-        self.site.run("lrp", "apply", "--detach", str(spec))
+        self.site.run("apply", "--detach", str(spec))
         self.until("index 0 is placed", lambda: self.instances(name).get(0, {}).get("cell_id"))
         self.site.run("cell", "uncordon", FIRST)
         for guid in self.guids:
-            self.site.run("wait", guid, "--for", "rolled-out", "--timeout-s", "150")
+            self.site.run("wait", guid, "--for", "rolled-out", "--timeout", "150s")
 
     def prepare(self, spec: Path, make_image: Callable[..., None]) -> None:
         """Import an example's image, create its volumes, and start a client."""
@@ -45,7 +45,7 @@ class Application:
         self._import(image, make_image)
         self.guids = [document["process_guid"] for document in documents]
         for guid in self.guids:
-            self.site.run("volume", "create", guid, "--size-mb", "4096")
+            self.site.run("volume", "create", guid, "--size", "4096")
         self._start_client(documents[0])
 
     def _start_client(self, server: dict[str, Any]) -> None:
@@ -58,7 +58,7 @@ class Application:
         }
         spec = self.directory / "client.yaml"
         spec.write_text(yaml.safe_dump(client))
-        self.site.run("lrp", "apply", str(spec))
+        self.site.run("apply", str(spec))
 
     def _import(self, image: str, make_image: Callable[..., None]) -> None:
         layout, archive = self.directory / "layout", self.directory / "image.tar"
@@ -103,7 +103,7 @@ class Application:
         self.site.processes.start(cell_id)
 
     def await_missing(self, cell_id: str) -> None:
-        self.site.run("wait", f"cell:{cell_id}", "--for", "missing", "--timeout-s", "60")
+        self.site.run("wait", f"cell:{cell_id}", "--for", "missing", "--timeout", "60s")
 
     def discard_data_on(self, cell_id: str) -> None:
         self.await_missing(cell_id)
@@ -117,5 +117,5 @@ class Application:
         """Print the logs, which pytest shows if the test has failed."""
         for guid in self.guids:
             print(self.site.attempt("explain", guid).out)
-            logs = self.site.attempt("lrp", "logs", guid, "--tail", "40")
+            logs = self.site.attempt("logs", guid, "--tail", "40")
             print(logs.out, logs.err)

@@ -42,7 +42,7 @@ def test_etcd_survives_an_update_and_a_lost_machine(app: Application) -> None:
             "lrp", "update", "etcd", "--detach", "-e", "ETCD_INITIAL_CLUSTER_STATE=existing"
         )
         app.discard_data_on(cell_id)
-    app.site.run("wait", "etcd", "--for", "rolled-out", "--timeout-s", "150")
+    app.site.run("wait", "etcd", "--for", "rolled-out", "--timeout", "150s")
     assert read("during", "0.etcd.internal") == "2"
 
 

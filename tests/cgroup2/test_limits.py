@@ -61,7 +61,7 @@ def test_a_backup_freezes_the_writer_and_thaws_it(dev, tmp_path):
         done = dev.run("task", "run", "-m", "16", "-v", "data:/d", "--", "wc", "-l", "/d/a", "/d/z")
         return [int(line.split()[0]) for line in done.succeeded().out.splitlines()[:2]]
 
-    dev.run("volume", "create", "data", "--size-mb", "10").succeeded()
+    dev.run("volume", "create", "data", "--size", "10").succeeded()
     writer = ("lrp", "run", "writer", "-m", "16", "-v", "data:/data", "--init")
     dev.run(*writer, "--", "sh", "-c", COUNTER).succeeded()
     setup = ("backup", "setup", str(tmp_path), "--recovery-file", "recovery")

@@ -60,7 +60,7 @@ def answers(diegod: Command, folder: Path) -> dict[str, object]:
         "status": task["exit_status"],
         "failure": task["failure"],
         "result": task["result"],
-        "output": diegod("task", "logs", "same")[1],
+        "output": diegod("logs", "same")[1],
         "instances": [(each["index"], each["state"], each["routable"]) for each in instances],
     }
     diegod("lrp", "rm", "same-web", "-y")

@@ -7,7 +7,7 @@ PAGE = "mkdir -p /tmp/w; echo $INSTANCE_INDEX > /tmp/w/index.html; exec httpd -f
 
 def serve(dev: Dev, instances: int, *options: str, guid: str = "web") -> None:
     program = ["sh", "-c", PAGE] if dev.backend == "runc" else dev.host.web
-    words = ("-n", str(instances), "-p", "8080", "--check", "http:8080", "--min-healthy-ms", "500")
+    words = ("-n", str(instances), "-p", "8080", "--check", "http:8080", "--min-healthy", "500ms")
     dev.run("lrp", "run", guid, *words, *options, "--", *program, timeout_s=120).succeeded()
 
 

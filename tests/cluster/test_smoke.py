@@ -25,7 +25,7 @@ def test_a_cluster_runs_a_task_and_replaces_a_killed_instance(terminal):
         done = dev.run("task", "run", "--", "sh", "-c", "echo $DIEGOD_CELL_ID; exit 3")
         assert (done.status, done.out) == (3, "cell-1\n")
 
-        flags = ("--port", "8080", "--check", "http:8080", "--min-healthy-ms", "100")
+        flags = ("--port", "8080", "--check", "http:8080", "--min-healthy", "100ms")
         dev.run("lrp", "run", "web", *flags, "--", *dev.host.web).succeeded()
         first = instance()
         os.kill(container_pids(dev)[f"l-{first['instance_guid']}"], signal.SIGKILL)

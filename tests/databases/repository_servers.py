@@ -64,7 +64,7 @@ def repository_server(cluster, kind, directory, *, with_faults=False):
     try:
         cluster.run(
             *("lrp", "run", "store", "--image", image, "-m", "512", "--port", "9000"),
-            *("--check", "tcp:9000", "--min-healthy-ms", "200", "-v", f"{volume}:/store"),
+            *("--check", "tcp:9000", "--min-healthy", "200ms", "-v", f"{volume}:/store"),
             *(f"--file={directory / name}:/keys/{name}" for name in files),
             *("-v", f"{PACKAGES}:{PACKAGES}:ro", "--", "sh", "-ec", script),
         )

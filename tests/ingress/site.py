@@ -68,7 +68,7 @@ class Site:
         self.started.append(name)
         self.run(
             *("lrp", "run", name, "--image", IMAGE, "-n", str(instances), "-m", "256"),
-            *("--port", "8080", "--check", "tcp:8080", "--min-healthy-ms", "200"),
+            *("--port", "8080", "--check", "tcp:8080", "--min-healthy", "200ms"),
             *("--route", host, "--no-https-redirect", *flags, "--", *COMMANDS[app]),
         )
         until(f"a route to {name}", lambda: self.request(host).status not in (404, 503))

@@ -31,13 +31,13 @@ time.sleep(600)
 def run_without_check(site: Site, name: str, app: str, *flags: str) -> str:
     """Run an LRP without a health check, and return the command's output."""
     site.started.append(name)
-    options = ("--image", IMAGE, "-m", "256", "--port", "8080", "--min-healthy-ms", "200")
+    options = ("--image", IMAGE, "-m", "256", "--port", "8080", "--min-healthy", "200ms")
     done = site.run("lrp", "run", name, *options, *flags, "--", *COMMANDS[app])
     return done.out + done.err
 
 
 def story(site: Site, name: str) -> str:
-    done = site.run("lrp", "logs", name)
+    done = site.run("logs", name)
     return done.out + done.err
 
 
@@ -97,7 +97,7 @@ def test_another_containers_request_finishes_and_its_idle_connection_is_ignored(
         idle.getresponse().read()
         until(
             "the slow request",
-            lambda: "sent" in site.dev.run("lrp", "logs", "client").out,
+            lambda: "sent" in site.dev.run("logs", "client").out,
             within_s=_WAIT_S,
         )
         site.run("lrp", "stop", "pooled")
@@ -125,7 +125,7 @@ def test_without_a_check_an_update_waits_until_the_new_instance_listens(site: Si
 
 def test_an_lrp_that_never_listens_runs_and_updates(site: Site) -> None:
     site.started.append("deaf")
-    flags = ("--image", IMAGE, "--port", "8080", "--min-healthy-ms", "200", "--start-timeout", "1s")
+    flags = ("--image", IMAGE, "--port", "8080", "--min-healthy", "200ms", "--start-timeout", "1s")
     site.run("lrp", "run", "deaf", *flags, "--", "python3", "-c", "import time; time.sleep(600)")
     site.run("lrp", "update", "deaf", "-e", "VERSION=2")
     [row] = map(json.loads, site.run("lrp", "ps", "deaf", "-o", "json").out.splitlines())
@@ -167,7 +167,7 @@ def test_an_update_to_an_app_on_localhost_is_rolled_back(site: Site) -> None:
         "routes": {"http": [{"hostname": host, "https_redirect": False}]},
         "update": {"min_healthy_ms": 200, "progress_deadline_ms": 5000},
     }
-    done = site.dev.run("lrp", "apply", "-", given=json.dumps(spec).encode(), timeout_s=180)
+    done = site.dev.run("apply", "-", given=json.dumps(spec).encode(), timeout_s=180)
     assert done.status == 1
     assert "no instance became healthy" in done.err
     assert site.request(host).status == 200

@@ -49,7 +49,7 @@ def test_an_undeclared_loopback_port_is_reached_across_an_update(site: Site) -> 
     site.started.append("inner")
     site.run(
         *("lrp", "run", "inner", "--image", IMAGE, "-n", "2", "-m", "256"),
-        *("--min-healthy-ms", "200", "-e", "ADDRESS=127.0.0.1", "--", *COMMANDS["express"]),
+        *("--min-healthy", "200ms", "-e", "ADDRESS=127.0.0.1", "--", *COMMANDS["express"]),
     )
     with forwarding(site.dev.terminal, "inner/1", 8080, 9) as (command, (port, closed)):
         assert until("Express", lambda: described(port), 60)["index"] == 1
@@ -115,7 +115,7 @@ def test_a_connection_to_a_task_survives_the_loss_of_each_member(tmp_path: Path)
     )
     with dev_cluster(new_terminal(tmp_path), "exec", "--members", "3", "--cells", "1") as dev:
         dev.run(
-            "task", "run", "--detach", "--guid", "echo", "--", "python3", "-c", echo
+            "task", "run", "--detach", "--name", "echo", "--", "python3", "-c", echo
         ).succeeded()
         until("the server", lambda: "up" in dev.run("logs", "echo").out, 60)
         with (

@@ -48,7 +48,7 @@ def test_route_set_restarts_nothing_and_hides_request_headers(site, tmp_path):
     spec.write_text(site.run("lrp", "show", "headers", "-o", "yaml").out)
     assert "no change" in site.run("apply", str(spec)).err
     spec.write_text(spec.read_text().replace("hush", "quiet"))
-    assert "quiet" not in site.run("lrp", "plan", str(spec)).out
+    assert "quiet" not in site.run("plan", str(spec)).out
     site.run("apply", str(spec))
     until("the new value arrives", lambda: received().startswith("quiet"))
     assert instances(site, "headers") == before

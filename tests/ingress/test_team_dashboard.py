@@ -51,7 +51,7 @@ def run_service(team, name, domain, *flags, secret="plain"):
     team.site.started.append(name)
     team.site.run(
         *("lrp", "run", name, "-d", domain, "--image", IMAGE, "-e", f"SECRET={secret}", "-m", "32"),
-        *("--port", "8080", "--check", "tcp:8080", "--min-healthy-ms", "100", *flags),
+        *("--port", "8080", "--check", "tcp:8080", "--min-healthy", "100ms", *flags),
         *("--", "sh", "-c", SERVE),
     )
 
@@ -364,7 +364,7 @@ def test_dashboard_actions_work_on_a_service_a_task_and_a_cell(team, tmp_path):
     act("cell/uncordon", "cell-1", "")
     spec = {"kind": "task", "task_guid": "long", "domain": "shop", "rootfs": f"docker://{IMAGE}"}
     spec["action"] = {"run": {"path": "sleep", "args": ["600"]}}
-    team.site.run("task", "submit", "-", given=json.dumps(spec).encode())
+    team.site.run("apply", "-", given=json.dumps(spec).encode())
     act("task/cancel", "long")
     assert records(team, "task", "show", "long")[0]["failure"] == "CANCELLED"
     spec |= {"task_guid": "", "action": {"run": {"path": "true"}}}

@@ -107,7 +107,7 @@ def test_a_route_moves_without_a_failed_request(site: Site) -> None:
     host = site.start("blue", "express", "--response-header", "X-Site: shop")
     site.started.append("green")
     run_green = ("lrp", "run", "green", "--image", IMAGE, "-m", "256", "--port", "8080")
-    run_green += ("--check", "tcp:8080", "--min-healthy-ms", "200", "-e", "VERSION=2")
+    run_green += ("--check", "tcp:8080", "--min-healthy", "200ms", "-e", "VERSION=2")
     site.run(*run_green, "--", *COMMANDS["express"])
     before = [instance_guids(site, name) for name in ("blue", "green")]
     with steady_client(site, host), closing(site.connect(host)) as slow:
@@ -141,7 +141,7 @@ def test_a_grpc_server_checks_client_certificates_through_the_router(site: Site)
         site.started.append("vault")
         site.run(
             *("lrp", "run", "vault", "--image", IMAGE, "-m", "256", "--port", "8443"),
-            *("--check", "tcp:8443", "--min-healthy-ms", "200", "--route", host),
+            *("--check", "tcp:8443", "--min-healthy", "200ms", "--route", host),
             *("--protocol", "tls", "-e", f"PEM={pem}", "-e", f"CLIENTS={client.decode()}"),
             *("--", "python3", "-c", _TLS_SERVER),
         )

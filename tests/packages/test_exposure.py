@@ -139,9 +139,9 @@ def test_a_container_reaches_the_router_of_its_machine_and_no_other_host_service
         ("internal", {"container": {"internal": True}}),
         ("egress", {"egress_rules": [{"destinations": ["192.0.2.1"]}]}),
     ):
-        m1.run("diegod task submit -", input=json.dumps(closed | limit | {"task_guid": guid}))
+        m1.run("diegod apply -", input=json.dumps(closed | limit | {"task_guid": guid}))
         assert m1.run(f"diegod task wait {guid}", check=False).returncode == 1
-        assert "nc:" in m1.run(f"diegod task logs {guid} 2>&1").stdout
+        assert "nc:" in m1.run(f"diegod logs {guid} 2>&1").stdout
 
     m1.run("ip link add vpn up type veth peer name office; ip link set office up")
     m1.run("ip address add 10.8.0.1/24 dev vpn")

@@ -140,7 +140,7 @@ def test_deployments_continue_with_an_old_cell_an_upgrade_and_a_new_host_key(
     site.allow_ssh(m1, m2)
     shutil.copy(with_version(package, NEXT, tmp_path), m1.path("/root"))
     wait_for_health(m1)
-    print(m1.run("diegod upgrade run diegod_*.deb --stable-s 5", timeout_s=1200).stderr)
+    print(m1.run("diegod upgrade run diegod_*.deb --stable-for 5s", timeout_s=1200).stderr)
     version = "diegod exec git_poller -- python3 -c 'import diegod; print(diegod.__version__)'"
     wait_for_output(m1, version, NEXT)
     m1.run(previews)

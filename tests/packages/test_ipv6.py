@@ -150,7 +150,7 @@ def test_images_are_copied_and_volumes_move(m1):
         assert (
             m1.run(f"diegod task run --on {cell} --image own:1 -- sh -c 'echo ok'").stdout == "ok\n"
         )
-    m1.run("diegod volume create data --size-mb 10 --cell m2")
+    m1.run("diegod volume create data --size 10 --cell m2")
     m1.run("diegod task run -v data:/data -- sh -c 'echo row > /data/file'")
     m1.run("diegod volume move data m3 --yes")
     assert m1.run("diegod task run --on m3 -v data:/data -- cat /data/file").stdout == "row\n"

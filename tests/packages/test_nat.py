@@ -167,7 +167,7 @@ def test_a_cluster_of_release_0_4_is_upgraded_and_repaired(site, package, tmp_pa
 
     shutil.copy(package, laptop.path("/root/new.deb"))
     hosts = "--user admin --host m2=203.0.113.8 --ignore vxlan_blocked"
-    print(laptop.run(f"diegod upgrade run new.deb --stable-s 5 {hosts}", timeout_s=900).stderr)
+    print(laptop.run(f"diegod upgrade run new.deb --stable-for 5s {hosts}", timeout_s=900).stderr)
     follow(site, "docs/howto/upgrade.md", "### Servers behind NAT", on="laptop")
     assert addresses(laptop) == ["10.0.0.1:8889", "10.0.0.2:8889"]
     check_paths(laptop)

@@ -50,7 +50,7 @@ def test_overload_causes_no_election_missing_cell_or_fenced_database(site):
             }
             spec |= {"placement": {"max_per_cell": 1}, "memory_mb": 256}
             spec["action"] = {"run": {"path": "sh", "args": ["-c", script]}}
-            operator.run("diegod lrp apply - --detach", input=json.dumps(spec))
+            operator.run("diegod apply - --detach", input=json.dumps(spec))
         for host in (site.hosts[name] for name in MACHINES):  # other software on the machines
             host.run("for i in $(seq 20); do systemd-run -q sh -c 'while :; do :; done'; done")
         time.sleep(OVERLOAD_S)

@@ -237,5 +237,5 @@ def test_an_interrupted_setup_continues_on_debian_12_and_debian_13_joins(
     shutil.copy(with_version(package, "99.0.0", tmp_path), laptop.path("/root/next.deb"))
     laptop.run("dpkg -i next.deb")
     until("health", lambda: not laptop.run("diegod status --check", check=False).returncode, 90)
-    assert __version__ in laptop.run("diegod upgrade run --stable-s 5", timeout_s=900).stdout
+    assert __version__ in laptop.run("diegod upgrade run --stable-for 5s", timeout_s=900).stdout
     assert all("99.0.0" in host.run("diegod --version").stdout for host in (m1, m2))

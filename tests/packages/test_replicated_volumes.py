@@ -20,7 +20,7 @@ SLOW_START = "/etc/systemd/system/diegod-cell.service.d"
 
 def start_database(host):
     """Start a database on a new volume, and return the output of `volume create`."""
-    created = host.run("diegod volume create data --replicas 2 --size-mb 20 --cell m1")
+    created = host.run("diegod volume create data --replicas 2 --size 20 --cell m1")
     host.run(f'diegod lrp run db -v data:/d -- sh -c "{WRITER}"')
     wait_for_output(host, "diegod volume show data", ": current")
     return created.stderr
@@ -36,7 +36,7 @@ def test_an_upgrade_moves_the_primary_before_a_slow_restart(site, package, tmp_p
         drop_in = "[Service]\nExecStartPre=sleep 20\n"  # longer than a write lease
         host.run(f"mkdir -p {SLOW_START}; cat >{SLOW_START}/slow.conf", input=drop_in)
     shutil.copy(with_version(package, "99.0.0", tmp_path), m1.path("/root"))
-    printed = m1.run("diegod upgrade run diegod_*.deb --stable-s 5", timeout_s=900).stderr
+    printed = m1.run("diegod upgrade run diegod_*.deb --stable-for 5s", timeout_s=900).stderr
     print(printed)
     assert "its workloads paused for" in printed
     assert "unexpectedly" not in printed
@@ -47,7 +47,7 @@ def test_an_upgrade_moves_the_primary_before_a_slow_restart(site, package, tmp_p
     skipped = " ".join(f"--skip {each.name}" for each in hosts if each.name not in primary)
     m1.run("rm diegod_*.deb")
     shutil.copy(with_version(package, "99.0.1", tmp_path), m1.path("/root"))
-    forced = f"diegod upgrade run diegod_*.deb --stable-s 5 --ignore volume_primary {skipped}"
+    forced = f"diegod upgrade run diegod_*.deb --stable-for 5s --ignore volume_primary {skipped}"
     assert "db/0 stopped unexpectedly" in m1.run(forced, timeout_s=600).stderr
 
 

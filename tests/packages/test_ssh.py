@@ -128,7 +128,7 @@ def test_the_server_is_rebooted_and_upgraded_through_the_tunnel(site, cloud, pac
     shutil.copy(with_version(package, "99.0.0", tmp_path), laptop.path("/root/next.deb"))
     laptop.run("dpkg -i next.deb")
     require_sudo_password(site.hosts["m1"])
-    upgrade = "diegod upgrade run next.deb -y --stable-s 5"
+    upgrade = "diegod upgrade run next.deb -y --stable-for 5s"
     status, screen = laptop.run_in_terminal(upgrade, SUDO_PROMPT, PASSWORD)
     assert status == 0, screen
     assert "99.0.0" in site.hosts["m1"].run("diegod --version").stdout

@@ -66,9 +66,9 @@ def test_the_stolen_member_procedure_invalidates_the_old_ca(site):
         m1.path("/root/failing-ssh").write_text(FAILING_SSH)
         interrupted = m1.run(f"{rotation.command} -y --ssh 'sh failing-ssh'", check=False)
         assert "the rotation is incomplete" in interrupted.stderr
-        m1.run("diegod task run --guid before --on m2 -- true")
+        m1.run("diegod task run --name before --on m2 -- true")
         replace(rotation, command=f"{rotation.command} -y").run(site)
-    m1.run("diegod task run --guid afterwards --on m2 -- true")
+    m1.run("diegod task run --name afterwards --on m2 -- true")
 
     assert m2.run("pidof httpd").stdout == containers
     assert accepting_ports(m1) == accepting_ports(m2) == []

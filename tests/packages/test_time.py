@@ -30,7 +30,7 @@ def start(site, *roles):
     m1.run(f"diegod init prod --host {m1.address}")
     for host, each in zip(others, roles, strict=True):
         join(m1, host, *each.split())
-    m1.run("diegod context refresh; diegod volume create data --size-mb 10 --cell m1")
+    m1.run("diegod context refresh; diegod volume create data --size 10 --cell m1")
     m1.run("diegod lrp run db -v data:/d -- sh -c 'echo row >>/d/rows; exec sleep 2000000000'")
     return hosts
 

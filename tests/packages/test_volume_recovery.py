@@ -61,7 +61,7 @@ def test_a_volume_is_recovered_from_its_own_scheduled_backup(site):
         host.run("cat >>/etc/diegod/diegod.toml; systemctl restart diegod-cell", input=setting)
     m1.run("diegod secret set own RESTIC_PASSWORD=-", input="password")
     m1.run(
-        "diegod volume create data --size-mb 9 --cell m2;"
+        "diegod volume create data --size 9 --cell m2;"
         f"diegod lrp run db -n 2 --mount source=data,target=/d,per-instance -- {SERVICE};"
         "diegod exec db/1 -- sh -c 'echo one >/d/rows';"
         "diegod volume backup data --index 1 --repository own --folder nfs --cron '0 0 29 2 *';"
@@ -137,9 +137,9 @@ def test_postgres_under_load_is_recovered_as_the_manual_describes(site):
 def test_all_volumes_are_refilled_after_a_total_loss(site):
     [m1] = site.cluster(1)
     m1.run(
-        f"{SET_UP}; diegod volume create data --size-mb 9;"
+        f"{SET_UP}; diegod volume create data --size 9;"
         f"diegod lrp run db -n 2 --mount source=data,target=/d,per-instance -- {SERVICE};"
-        "diegod volume create carts --size-mb 9 -d shop;"
+        "diegod volume create carts --size 9 -d shop;"
         f"diegod lrp run shop -d shop -v carts:/d -- {SERVICE};"
         'for each in db/0 db/1 shop/0; do diegod exec $each -- sh -c "echo $each >/d/rows"; done;'
         "diegod backup now; diegod backup verify"

@@ -136,7 +136,7 @@ def start_index(cluster: PushCluster) -> None:
     cluster.run("domain", "isolate", "packages", "--off")  # it stands in for public servers
     cluster.run(
         *("lrp", "run", "index", "-d", "packages", "--image", "python:3.13", "-m", "512"),
-        *("--port", "8080", "--check", "tcp:8080", "--min-healthy-ms", "200"),
+        *("--port", "8080", "--check", "tcp:8080", "--min-healthy", "200ms"),
         *("--route", "packages.localhost", "-e", f"TOKEN_HEX={INDEX_TOKEN.encode().hex()}"),
         *("--file", f"{Path(__file__).with_name('index_server.py')}:/index_server.py"),
         *("-v", f"{PACKAGES}:/packages:ro", "-w", "/packages", "--", "python", "/index_server.py"),

@@ -29,7 +29,7 @@ class Forge:
         self._run("domain", "isolate", "forge", "--off")  # it stands in for a public server
         self._run(
             *("lrp", "run", "gitea", "-d", "forge", "--image", IMAGE, "-m", "1g", *flags),
-            *("--port", "3000", "--port", "2222", "--check", "tcp:3000", "--min-healthy-ms", "200"),
+            *("--port", "3000", "--port", "2222", "--check", "tcp:3000", "--min-healthy", "200ms"),
             *("-e", f"HOST={HOST}", "-e", "HOME=/tmp/gitea", "-e", "GITEA_WORK_DIR=/tmp/gitea"),
             *("--", "sh", "-c", Path(__file__).with_name("gitea.sh").read_text()),
         )

@@ -21,7 +21,7 @@ def vm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 def database(vm: Site, tmp_path_factory: pytest.TempPathFactory) -> Database:
     """A Redis server that stores its data in a volume."""
     add_redis(vm, tmp_path_factory.mktemp("redis"))
-    vm.run("volume", "create", "ledger", "--size-mb", "64").succeeded()
+    vm.run("volume", "create", "ledger", "--size", "64").succeeded()
     found = Database(vm, "db", vm.port_here, answer_within_s=60)
     found.start("ledger", "--image", "redis", timeout_s=PATIENCE_S)
     return found

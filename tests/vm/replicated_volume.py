@@ -40,7 +40,7 @@ class ReplicatedVolume:
         self.start_cell("two")
         poll("two cells", lambda: len(self._records("cell", "ls")) == 2)
         # A boot sets the machine's slow clock to the host's time, which looks like a long outage.
-        options = ("--replicas", "2", "--size-mb", "128", "--max-loss", "1h")
+        options = ("--replicas", "2", "--size", "128", "--max-loss", "1h")
         self.vm.run("volume", "create", NAME, *options).succeeded()
         self._run_databases(NAME, SQL_ROOTFS, "--mount", f"source={NAME},target=/data")
 

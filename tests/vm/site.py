@@ -91,7 +91,7 @@ class Site:
     def run(self, *arguments: str, given: bytes = b"", timeout_s: float = PATIENCE_S) -> Done:
         """Run `diegod ARGUMENTS…` on this host."""
         end = arguments.index("--") if "--" in arguments else len(arguments)
-        command = (*arguments[:end], "--timeout-s", str(_CALL_S), *arguments[end:])
+        command = (*arguments[:end], "--request-timeout", f"{_CALL_S}s", *arguments[end:])
         return self.user.run(*command, given=given, timeout_s=max(timeout_s, PATIENCE_S))
 
     def port_here(self, port: int) -> int:

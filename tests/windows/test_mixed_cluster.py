@@ -95,9 +95,9 @@ def test_a_workload_runs_on_the_cell_that_matches_its_tags(cell: WindowsCell) ->
         "kind: task\ntask_guid: tagged\nrootfs: preloaded:both\nplacement_tags: ['os:windows']\n"
         "action: {run: {path: sh, args: [-c, 'echo $DIEGOD_CELL_ID; exit 3']}}\n"
     )
-    cell.dev.run("task", "submit", "-", given=spec.encode()).succeeded()
+    cell.dev.run("apply", "-", given=spec.encode()).succeeded()
     assert cell.dev.run("task", "wait", "tagged").status == 1
-    assert cell.dev.run("task", "logs", "tagged").out == f"{WINDOWS}\n"
+    assert cell.dev.run("logs", "tagged").out == f"{WINDOWS}\n"
 
 
 def test_a_missing_executable_gives_exit_status_127(cell: WindowsCell) -> None:

@@ -75,7 +75,7 @@ def test_variables_and_secrets_of_any_name_reach_the_task(
     assert applied.returncode == 0, applied.stderr
     ended = diegod("task", "wait", name)
     assert ended.returncode == 0, ended.stderr
-    shown = diegod("task", "logs", name).stdout.splitlines()
+    shown = diegod("logs", name).stdout.splitlines()
     assert {f"{key}={value}" for key, value in (env | secret).items()} <= set(shown)
 
 

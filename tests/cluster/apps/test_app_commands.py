@@ -79,7 +79,7 @@ def test_logs_are_merged_by_time(user):
 
 
 def test_each_command_prints_logs_as_json(user):
-    for command in ("app logs --process clock", "logs home-clock", "lrp logs home-clock/0 -t"):
+    for command in ("app logs --process clock", "logs home-clock", "logs home-clock/0 -t"):
         records = user.run(*command.split(), "-o", "json").succeeded().records
         assert [(x["stream"], x["text"]) for x in records] == [("stdout", each) for each in "123"]
         assert records[0]["container"].endswith("clock/0")

@@ -14,7 +14,7 @@ from tests.cluster.terminal import PROGRAM, Terminal
         (["taks"], b""),
         (["task", "ls"], b""),
         (["config", "check", "nowhere.toml"], b""),
-        (["lrp", "plan", "-"], b"kind: lrp\ninstances: many\n"),
+        (["plan", "-"], b"kind: lrp\ninstances: many\n"),
     ],
 )
 def test_a_forked_command_gives_the_same_result_as_the_executable(

@@ -81,7 +81,7 @@ def dev(tmp_path_factory):
         for part in first.parts():
             first.run("dev", "start", part).succeeded()
         until("the cells respond", lambda: not user.run("logs", "talk", "--since", "1h").err)
-        first.run("lrp", "wait", "talk", "-d", DOMAIN).succeeded()
+        first.run("wait", "talk", "-d", DOMAIN).succeeded()
         await_line(f"v{VERSIONS - 1}", 1, "logs", "talk")
         yield first
 

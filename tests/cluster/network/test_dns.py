@@ -120,7 +120,9 @@ def test_bare_names_resolve_at_any_resolver_and_hide_no_upstream_name(
     cluster.run("image", "import", str(tmp_path / "nginx.tar"), "--name", "nginx:1").succeeded()
     (tmp_path / "compose.yaml").write_text(COMPOSE)
     (tmp_path / "edge.conf").write_text(EDGE)
-    cluster.run("deploy", str(tmp_path / "compose.yaml"), timeout_s=120).succeeded()
+    cluster.run(
+        "compose", "-f", str(tmp_path / "compose.yaml"), "up", "-d", timeout_s=120
+    ).succeeded()
 
     [port] = ps(cluster, "edge")[0]["net_info"]["ports"]
     for path in ("/docker", "/gateway"):

@@ -56,7 +56,7 @@ def test_the_setting_of_a_follower_applies_and_blocks_an_exec_cell(processes: Pr
         "the cell is blocked",
         lambda: "cannot enforce domain isolation" in user.run("cell", "show", "cell-1").out,
     )
-    user.run("task", "run", "--detach", "--guid", "job", "true").succeeded()
+    user.run("task", "run", "--detach", "--name", "job", "true").succeeded()
     until(
         "explain gives the reason",
         lambda: "cannot enforce domain isolation" in user.run("explain", "job").out,

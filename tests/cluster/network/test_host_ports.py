@@ -27,7 +27,7 @@ def test_a_fixed_host_port_is_exclusive_and_survives_a_restart(dev: Dev) -> None
     def apply(name: str, *words: str) -> None:
         ports = [{"name": "http", "container_port": 8080, "host_port": port}]
         spec = web_spec(dev, name, ports=ports, instances=1)
-        dev.run("lrp", "apply", "-", *words, given=spec.encode()).succeeded()
+        dev.run("apply", "-", *words, given=spec.encode()).succeeded()
 
     apply("fixed")
     try:

@@ -31,7 +31,7 @@ _SECRET = b"this text must not be on the wire"
 @pytest.mark.timeout(240)
 def test_a_running_cluster_changes_to_wireguard(terminal: Terminal) -> None:
     with site_on_machines(terminal, 2) as site, echo_service(site) as echo:
-        words = ("-n", "2", "-p", "8080", "--check", "tcp:8080", "--min-healthy-ms", "100")
+        words = ("-n", "2", "-p", "8080", "--check", "tcp:8080", "--min-healthy", "100ms")
         site.run("lrp", "run", "web", *words, "--", "sh", "-c", PAGE)
         echo.await_routed()
         assert _is_plain(echo)

@@ -44,7 +44,7 @@ _ECHO_PORT, _HALF_PORT = 9000, 9001
 def test_a_primary_with_standbys_forms_by_name_and_is_updated(terminal: Terminal) -> None:
     with site_on_machines(terminal, 2) as site:
         (terminal.home / "peers.yaml").write_text(_PEERS)
-        applied = site.attempt("lrp", "apply", "peers.yaml")
+        applied = site.attempt("apply", "peers.yaml")
         assert (applied.status, "3 of 3, 1 ready" in applied.shown) == (0, True), applied.shown
         rows = site.records("lrp", "ps", "peer")
         assert len({row["cell_id"] for row in rows}) == 2  # so two of them share a cell

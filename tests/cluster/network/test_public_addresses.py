@@ -43,7 +43,7 @@ def leaks(packets):
 
 def start_shop(site):
     """Run a routed service on the second machine only."""
-    site.run("volume", "create", "shop", "--size-mb", "8", "--cell", "cell-2")
+    site.run("volume", "create", "shop", "--size", "8", "--cell", "cell-2")
     words = (
         "--mount",
         "source=shop,target=/data",
@@ -78,7 +78,7 @@ def query(echo, cell, to_cell, timeout_s=5):
 
 def copy_volume_and_image(site):
     mount = ("--mount", "source=rows,target=/data")
-    site.run("volume", "create", "rows", "--size-mb", "8")
+    site.run("volume", "create", "rows", "--size", "8")
     site.run("task", "run", "--rm", "--on", "cell-1", *mount, "--", "sh", "-c",
              "echo canary-volume >/data/rows")  # fmt: skip
     site.run("volume", "move", "-y", "rows", "cell-2")

@@ -23,7 +23,7 @@ def three(terminal: Terminal) -> Iterator[SiteOnMachines]:
 
 
 def test_a_container_reaches_a_service_on_other_machines(three: SiteOnMachines) -> None:
-    words = ("-n", "2", "-p", "8080", "--check", "http:8080", "--min-healthy-ms", "100")
+    words = ("-n", "2", "-p", "8080", "--check", "http:8080", "--min-healthy", "100ms")
     three.run("lrp", "run", "web", *words, "--", "sh", "-c", _PAGE)
     ask = "for i in $(seq 30); do wget -qO- http://web.internal:8080; done | sort -u"
     seen = three.run("lrp", "ps", "web", "-o", "json")
@@ -42,7 +42,7 @@ def test_a_container_reaches_a_service_on_other_machines(three: SiteOnMachines) 
 
 @pytest.mark.timeout(240)
 def test_an_unresponsive_machine_loses_only_its_in_flight_requests(three: SiteOnMachines) -> None:
-    words = ("-n", "3", "-p", "8080", "--check", "http:8080", "--min-healthy-ms", "100")
+    words = ("-n", "3", "-p", "8080", "--check", "http:8080", "--min-healthy", "100ms")
     three.run("lrp", "run", "web", *words, "--", "sh", "-c", _PAGE)
     three.run("lrp", "run", "window", "-n", "3", "--", "sleep", "100000")
     client = in_container(three.container_on("cell-2", "window"), three.site.folder)

@@ -119,7 +119,7 @@ def test_a_killed_agent_adopts_its_processes_after_a_restart(dev: Dev) -> None:
 def test_the_cluster_is_unavailable_without_its_only_member(dev: Dev) -> None:
     dev.run("dev", "kill", "bbs-1").succeeded()
     assert dev.run("dev", "ls").succeeded().out.count("killed") == 1
-    silent = dev.run("task", "ls", "--timeout-s", "1")  # the cells' leases last 10 s
+    silent = dev.run("task", "ls", "--request-timeout", "1s")  # the cells' leases last 10 s
     assert (silent.status, silent.out, len(silent.err.splitlines())) == (5, "", 1)
     dev.run("dev", "start", "bbs-1").succeeded()
     assert dev.run("task", "run", "echo", "again").succeeded().out == "again\n"
@@ -200,7 +200,7 @@ def test_a_three_member_cluster_runs_alongside_another_cluster(dev: Dev) -> None
             killed = terminal.run("dev", "kill", "leader", "--name", "two").succeeded()
             member = killed.err.partition(" ")[0]
             assert member in ("bbs-1", "bbs-2", "bbs-3")
-            ran = terminal.run("task", "run", "--guid", "after", "echo", "there")
+            ran = terminal.run("task", "run", "--name", "after", "echo", "there")
             assert (ran.status, ran.out) == (0, "there\n")
             terminal.run("dev", "start", member, "--name", "two").succeeded()
             assert "after" not in terminal.run("task", "ls", "--context", "dev").succeeded().out
@@ -304,7 +304,7 @@ def test_a_detached_cluster_can_be_stopped_copied_reset_and_removed(
     try:
         done = terminal.run("dev", *small).succeeded()
         assert "`diegod dev stop` stops the cluster" in done.out
-        assert terminal.run("task", "run", "--guid", "before", "echo", "hello").out == "hello\n"
+        assert terminal.run("task", "run", "--name", "before", "echo", "hello").out == "hello\n"
         terminal.run("dev", "stop").succeeded()
         shutil.copytree(dev_directory(terminal), copy)
         terminal.run("dev", "--fresh", *small).succeeded()

@@ -251,7 +251,7 @@ def work(ring: Ring, tmp_path: Path) -> Iterator[Work]:
     """A running workload, which is removed afterwards."""
     made = Work(tmp_path)
     ring.user.run("lrp", "run", "keeps", "-n", "2", "sh", "-c", made.instance).succeeded()
-    ring.user.run("task", "run", "--detach", "--guid", made.guid, "sh", "-c", made.task).succeeded()
+    ring.user.run("task", "run", "--detach", "--name", made.guid, "sh", "-c", made.task).succeeded()
     until("the task's start", made.task_pids)
     yield made
     ring.user.run("lrp", "rm", "-y", "keeps")

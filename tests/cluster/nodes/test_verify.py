@@ -39,7 +39,9 @@ def test_ctrl_c_leaves_no_component_down_and_no_task_running(dev: Dev) -> None:
     process = dev.terminal.start("verify", "once", "--tasks", "200", "--for", "100s")
 
     def tasks() -> list[dict[str, object]]:
-        return dev.run("task", "ls", "-d", "verify", "-o", "json", "--timeout-s", "20").records
+        return dev.run(
+            "task", "ls", "-d", "verify", "-o", "json", "--request-timeout", "20s"
+        ).records
 
     until("tasks are there", lambda: len(tasks()) > 3, 30.0)
     os.kill(process.pid, signal.SIGINT)

@@ -129,7 +129,7 @@ def test_mistakes_create_no_credential(site, tmp_path):
 def test_a_credential_from_another_ca_gets_a_clear_error(site, tmp_path):
     value = credential_value(tmp_path, time.time() - 87.5 * DAY_S, address=site.endpoints()[0])
     done = site.terminal.with_environ(DIEGOD_CREDENTIALS=value).run(
-        "lrp", "show", "a", "--timeout-s", "1"
+        "lrp", "show", "a", "--request-timeout", "1s"
     )
     assert done.status == NO_ANSWER
     assert "expires in 2 days" in done.err

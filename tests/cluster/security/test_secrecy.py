@@ -83,9 +83,9 @@ def process_list(found: list[str]) -> Iterator[None]:
 
 
 def use_it(user: Terminal) -> None:
-    done = user.run("task", "run", "--guid", "job", *GIVEN, "--", "sh", "-c", CHECKS)
+    done = user.run("task", "run", "--name", "job", *GIVEN, "--", "sh", "-c", CHECKS)
     assert done.status == 0, done.shown
-    failing = ("--guid", "fails", *GIVEN, "--", "/bin/no-such-program")
+    failing = ("--name", "fails", *GIVEN, "--", "/bin/no-such-program")
     assert user.run("task", "run", *failing).status == 127
     words = (*GIVEN, "--", "sh", "-c", "echo up; exec sleep 1000")
     user.run("lrp", "run", "web", *words).succeeded()
@@ -131,7 +131,7 @@ def test_a_secret_does_not_leak_into_output_or_files(site: Site, processes: Proc
         for output in ("table", "json", "yaml"):
             done = user.run(*words, "-o", output)
             assert not any(form.decode() in done.out + done.err for form in FORMS), words
-    for words in (("story", "job"), ("explain", "stays/0"), ("task", "logs", "fails"), ("status",)):
+    for words in (("story", "job"), ("explain", "stays/0"), ("logs", "fails"), ("status",)):
         done = user.run(*words)
         assert not any(form.decode() in done.out + done.err for form in FORMS), words
     assert on_disk(site.folder) == []

@@ -113,7 +113,7 @@ def test_a_host_path_can_be_a_rootfs_only_if_the_cell_allows_it(dev):
 
 
 def test_a_removed_users_log_stream_is_closed_with_the_reason(dev):
-    following = as_user(dev, "leaver").start("lrp", "logs", "shopweb", "-f")
+    following = as_user(dev, "leaver").start("logs", "shopweb", "-f")
     try:
         assert following.stdout.readline() == b"up\n"
         dev.run("user", "rm", "leaver").succeeded()

@@ -32,7 +32,7 @@ def image(tmp_path_factory: pytest.TempPathFactory) -> str:
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("dev", ["runc"], indirect=True)
 def test_no_acknowledged_row_is_lost(dev: Dev, image: str) -> None:
-    dev.run("volume", "create", "ledger", "--size-mb", "64").succeeded()
+    dev.run("volume", "create", "ledger", "--size", "64").succeeded()
     database = Database(dev, "db")
     database.start("ledger", "--rootfs", image)
     client, cell_id = Writer(database), database.instance()["cell_id"]
@@ -64,7 +64,7 @@ def test_no_acknowledged_row_is_lost(dev: Dev, image: str) -> None:
     used = dev.run("volume", "restore", "ledger", *repository)
     assert (used.status, "diegod lrp stop db" in used.err) == (4, True)
     [other] = {"cell-1", "cell-2"} - {cell_id}
-    dev.run("volume", "create", "copy", "--size-mb", "64", "--cell", other).succeeded()
+    dev.run("volume", "create", "copy", "--size", "64", "--cell", other).succeeded()
     dev.run("volume", "restore", "copy", "--from", "ledger", *repository).succeeded()
     restored = Database(dev, "db2")
     restored.start("copy", "--rootfs", image)
@@ -80,7 +80,7 @@ def test_rows_survive_a_reboot(terminal: Terminal, image: str) -> None:
     # Use a private mount namespace, so that no other process sees the new boot id.
     under = ("unshare", "--mount", "--propagation", "private")
     with dev_cluster(terminal, "runc", name="reboot", under=under) as dev:
-        dev.run("volume", "create", "ledger", "--size-mb", "64").succeeded()
+        dev.run("volume", "create", "ledger", "--size", "64").succeeded()
         database = Database(dev, "db")
         database.start("ledger", "--rootfs", image)
         client, before = Writer(database), database.instance()

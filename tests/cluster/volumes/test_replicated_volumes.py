@@ -55,7 +55,7 @@ def shell(dev, line):
 
 
 def start(dev, *options):
-    dev.run("volume", "create", "data", "--size-mb", "16", *options).succeeded()
+    dev.run("volume", "create", "data", "--size", "16", *options).succeeded()
     dev.run("lrp", "run", "db", "-v", "data:/d", "--", "sh", "-c", WRITER).succeeded()
     return directory(dev)["cell_id"]
 
@@ -90,7 +90,7 @@ def test_a_conversion_and_planned_moves_lose_nothing(terminal):
         shell(dev, "head -c 20000000 /dev/urandom >/d/large").succeeded()
         assert "raise --size" in dev.run("volume", "update", "data", "--replicas", "2", "-y").err
         assert shell(dev, "cat /d/log").out == "start\n"
-        dev.run("volume", "update", "data", "--replicas", "2", "--size-mb", "32", "-y").succeeded()
+        dev.run("volume", "update", "data", "--replicas", "2", "--size", "32", "-y").succeeded()
         wait_for_replica(dev)
         assert "quota exceeded" in shell(dev, "exec 2>&1; cat /d/large >/d/x; rm /d/x").out
 
@@ -181,9 +181,9 @@ def test_a_promoted_volume_is_as_writable_as_its_primary_was(terminal):
         refill = "head -c 9m /dev/urandom >/d/b && sync || { rm /d/b; sync; false; }"
         until("the primary can use the space of a hole", lambda: shell(dev, refill).status == 0, 60)
 
-        rejected = dev.run("volume", "update", "data", "--size-mb", "900g")
+        rejected = dev.run("volume", "update", "data", "--size", "900g")
         assert (rejected.status, "can grow to at most" in rejected.err) == (4, True)
-        dev.run("volume", "update", "data", "--size-mb", "20").succeeded()
+        dev.run("volume", "update", "data", "--size", "20").succeeded()
         wait_for_replica(dev)
         dev.run("cell", "cordon", "cell-1").succeeded()
         until("a problem", lambda: "cell cell-1 is cordoned" in dev.run("status", "--check").out)
@@ -231,4 +231,5 @@ def test_an_app_owns_its_empty_plain_and_replicated_volumes(terminal):
                 f"volume_mounts: [{{path: /app/media, volume: {name}}}]\n"
                 "action: {run: {path: touch, args: [/app/media/a], user: nobody}}\n"
             )
-            dev.run("task", "submit", "task.yaml", "--wait").succeeded()
+            dev.run("apply", "task.yaml").succeeded()
+            dev.run("task", "wait", name).succeeded()

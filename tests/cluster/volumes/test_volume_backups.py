@@ -34,7 +34,7 @@ def test_the_data_of_a_lost_cell_is_restored(terminal: Terminal) -> None:
         repository = dev.directory / "parts/shared/domain-default/restic"
         create_repository(repository, "pw")
         dev.run("secret", "set", "offsite", "RESTIC_PASSWORD=-", given=b"pw").succeeded()
-        dev.run("volume", "create", "data", "--size-mb", "10", "--cell", "cell-2").succeeded()
+        dev.run("volume", "create", "data", "--size", "10", "--cell", "cell-2").succeeded()
         dev.run("lrp", "run", "db", "-v", "data:/d", "--", "sh", "-c", DATABASE).succeeded()
         dev.run("exec", "db/0", "--", "sh", "-c", "echo precious >/d/rows").succeeded()
         dev.run("volume", "backup", "data", *REPOSITORY).succeeded()
@@ -48,8 +48,8 @@ def test_the_data_of_a_lost_cell_is_restored(terminal: Terminal) -> None:
         dev.run("cell", "rm", "cell-2", "-y").succeeded()
         removed = dev.run("volume", "rm", "data", "--accept-loss", "-y").succeeded()
         assert "schedule backup-data is paused" in removed.err
-        dev.run("volume", "create", "data", "--size-mb", "10").succeeded()
-        dev.run("lrp", "wait", "db").succeeded()
+        dev.run("volume", "create", "data", "--size", "10").succeeded()
+        dev.run("wait", "db").succeeded()
         dev.run("lrp", "stop", "db").succeeded()
         restored = dev.run("volume", "restore", "data", *REPOSITORY).succeeded()
         assert "diegod task schedule resume backup-data" in restored.err
@@ -67,7 +67,7 @@ def test_the_data_of_a_lost_cell_is_restored(terminal: Terminal) -> None:
         dev.run("volume", "restore", "data", *REPOSITORY, *chosen).succeeded()
         assert rows(dev) == "precious\n"
 
-        dev.run("volume", "create", "data-1", "--size-mb", "10").succeeded()
+        dev.run("volume", "create", "data-1", "--size", "10").succeeded()
         assert "--from data" in dev.run("volume", "restore", "data-1", *REPOSITORY, *chosen).err
         assert dev.run("volume", "backup", "data", *REPOSITORY, "--only=../etc").status == 2
         assert dev.run("volume", "backup", "data", *REPOSITORY, "--index", "1").status == 2
@@ -81,7 +81,7 @@ def test_one_lost_directory_of_a_per_instance_volume_is_restored(terminal: Termi
     with dev_cluster(terminal, "runc") as dev:
         create_repository(dev.directory / "parts/shared/domain-default/restic", "pw")
         dev.run("secret", "set", "offsite", "RESTIC_PASSWORD=-", given=b"pw").succeeded()
-        dev.run("volume", "create", "data", "--size-mb", "10", "--cell", "cell-1").succeeded()
+        dev.run("volume", "create", "data", "--size", "10", "--cell", "cell-1").succeeded()
         mount = ("--mount", "source=data,target=/d,per-instance")
         dev.run("lrp", "run", "db", "-n", "2", *mount, "--", "sh", "-c", DATABASE).succeeded()
         dev.run("exec", "db/0", "--", "sh", "-c", "echo zero >/d/rows").succeeded()
@@ -116,7 +116,7 @@ def test_damaged_and_missing_backups_are_reported_until_replaced(
 
     with dev_cluster(terminal, "runc", "--cells", "1") as dev:
         (vault := tmp_path / "vault").mkdir()
-        dev.run("volume", "create", "data", "--size-mb", "10").succeeded()
+        dev.run("volume", "create", "data", "--size", "10").succeeded()
         fill = "head -c 2m /dev/urandom >/d/table; echo precious >/d/rows"
         dev.run("task", "run", "--rm", "-v", "data:/d", "--", "sh", "-c", fill).succeeded()
         backup("setup", str(vault), "--recovery-file", "recovery").succeeded()

@@ -16,7 +16,7 @@ pytestmark = [
 
 
 def test_an_lrp_moves_with_its_data(dev: Dev) -> None:
-    created = dev.run("volume", "create", "rows", "--size-mb", "8", "--driver", "shared_folder")
+    created = dev.run("volume", "create", "rows", "--size", "8", "--driver", "shared_folder")
     assert "available on every cell with shared_folder" in created.succeeded().err
     run(dev, "1")
     [row] = instances(dev)
@@ -38,7 +38,7 @@ def test_an_lrp_moves_with_its_data(dev: Dev) -> None:
     shown = json.loads(dev.run("volume", "show", "rows", "-o", "json").succeeded().out)
     assert (shown["volume"]["driver"], shown["volume"]["shared"]) == ("shared_folder", True)
     inside = f"subfolder={shown['volume']['folders'][0]['folder_id']}/data"
-    options = ("--size-mb", "8", "--driver", "shared_folder", "--option", inside)
+    options = ("--size", "8", "--driver", "shared_folder", "--option", inside)
     intruder = dev.run("volume", "create", "intruder", *options)
     assert (intruder.status != 0, "inside the volume rows" in intruder.err) == (True, True)
     dev.run("lrp", "rm", "-y", "db").succeeded()
@@ -57,11 +57,11 @@ def test_a_request_that_no_driver_supports_is_rejected_with_the_reason(dev: Dev)
         ("--option", "size=1"): "the volume driver local has no option size",
         ("--driver", "shared_folder", "--option", "size"): "must have the form KEY=VALUE",
     }.items():
-        done = dev.run("volume", "create", "odd", "--size-mb", "8", *words)
+        done = dev.run("volume", "create", "odd", "--size", "8", *words)
         assert (done.status != 0, said in done.err) == (True, True), done.err
     options = ("--driver", "shared_folder", "--option", "subfolder=nowhere")
-    dev.run("volume", "create", "odd", "--size-mb", "8", *options).succeeded()
-    done = dev.run("task", "run", "--guid", "odd", "-v", "odd:/data", "--", "true")
+    dev.run("volume", "create", "odd", "--size", "8", *options).succeeded()
+    done = dev.run("task", "run", "--name", "odd", "-v", "odd:/data", "--", "true")
     assert done.status == 125, done.err
     assert "subfolder: directory " in done.err
     assert "subfolder: directory " in dev.run("explain", "odd").out

@@ -36,7 +36,7 @@ def run(dev: Dev, version: str) -> None:
 
 
 def test_volume_data_outlives_its_containers(dev: Dev) -> None:
-    dev.run("volume", "create", "rows", "--size-mb", "8").succeeded()
+    dev.run("volume", "create", "rows", "--size", "8").succeeded()
     run(dev, "1")
     [row] = instances(dev)
     cell_id = row["cell_id"]

@@ -121,7 +121,7 @@ def test_a_task_downloads_processes_and_uploads_a_file(
     dev.run("task", "wait", "tree").succeeded()
     assert neighbour.received == {"/r": b"FETCHED\n"}
     assert neighbour.keys == ["Key hush"] * 3  # the first upload was rejected
-    lines = dev.run("task", "logs", "tree").succeeded().out.splitlines()
+    lines = dev.run("logs", "tree").succeeded().out.splitlines()
     assert sorted(lines[-3:-1]) == ["one", "two"]
     assert lines[-1] == "sent"
 
@@ -149,7 +149,7 @@ def test_sidecars_start_after_setup_and_their_exit_crashes_the_instance(
     )
     dev.run("wait", "group", "--for", "healthy").succeeded()
     assert "48 MB" in dev.run("lrp", "show", "group").succeeded().out
-    until("its output", lambda: "ready" in dev.run("lrp", "logs", "group").succeeded().out)
+    until("its output", lambda: "ready" in dev.run("logs", "group").succeeded().out)
     dev.run("exec", "group/0", "--", "touch", f"{place}/end").succeeded()
 
     def crash() -> str:

@@ -67,8 +67,8 @@ def test_lrps_scale_with_their_cpu_usage_and_their_requests(dev, request, tmp_pa
     dev.run("exec", "worker/0", "--", "touch", "/tmp/busy").succeeded()
     with requests_to(dev, "site.localhost", per_second=25):
         until("both are at their maximum", lambda: counts(dev) == (2, 3), 90)
-        dev.run("lrp", "plan", str(spec), "--exit-code").succeeded()
-        assert "no change" in dev.run("lrp", "apply", str(spec)).succeeded().err
+        dev.run("plan", str(spec), "--exit-code").succeeded()
+        assert "no change" in dev.run("apply", str(spec)).succeeded().err
         assert row(dev, "site")["instances"] == 3
         until("explain", lambda: "the maximum is 3" in dev.run("explain", "site").out, 30)
         assert "1-3" in dev.run("lrp", "ls").succeeded().out

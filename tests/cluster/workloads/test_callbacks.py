@@ -71,7 +71,7 @@ def delivered(dev: Dev, guid: str) -> dict[str, Any]:
 
 def test_a_completion_callback_is_sent_once(dev: Dev, receiver: Receiver) -> None:
     result = dev.terminal.home / "result"
-    flags = ["--guid", "told", "--result-file", str(result), "--callback", f"{receiver.url}/ci"]
+    flags = ["--name", "told", "--result-file", str(result), "--callback", f"{receiver.url}/ci"]
     dev.run("task", "run", *flags, "sh", "-c", f"printf forty-two > {result}").succeeded()
     record = delivered(dev, "told")
     [(path, key, body)] = receiver.posts
@@ -102,7 +102,7 @@ def test_a_completion_callback_is_sent_once(dev: Dev, receiver: Receiver) -> Non
 
 def test_a_callback_to_a_busy_receiver_is_retried(dev: Dev, receiver: Receiver) -> None:
     receiver.statuses = [503, 200]
-    run = ["task", "run", "--guid", "busy", "--callback", receiver.url]
+    run = ["task", "run", "--name", "busy", "--callback", receiver.url]
     assert dev.run(*run, "sh", "-c", "exit 7").status == 7
     record = delivered(dev, "busy")
     assert (record["callback"]["tries"], record["callback"]["http_status"]) == (2, 200)

@@ -59,7 +59,8 @@ def bakery(dev: Dev, tmp_path: Path) -> Iterator[Path]:
 
 
 def test_a_compose_service_is_deployed_updated_exported_and_removed(dev: Dev, bakery: Path) -> None:
-    first = dev.run("deploy", str(bakery)).succeeded()
+    up = ("compose", "-f", str(bakery), "up", "-d")
+    first = dev.run(*up).succeeded()
     assert "oven is running: 1 of 1" in first.err
     (row,) = ps(dev, "oven")
     busybox = ("exec", "oven/0", "--", "/bin/busybox")
@@ -70,17 +71,17 @@ def test_a_compose_service_is_deployed_updated_exported_and_removed(dev: Dev, ba
     answer = dev.run("task", "run", "-d", "bakery", "--", *asked).succeeded()
     assert answer.out == "fresh\n"
 
-    again = dev.run("deploy", str(bakery)).succeeded()
+    again = dev.run(*up).succeeded()
     assert "oven: no change" in again.err
     assert [each["instance_guid"] for each in ps(dev, "oven")] == [row["instance_guid"]]
 
     (bakery.parent / "index.html").write_text("hot\n")
-    dev.run("deploy", str(bakery)).succeeded()
+    dev.run(*up).succeeded()
     assert dev.run(*busybox, "cat", "/www/index.html").succeeded().out == "hot\n"
     assert dev.run(*busybox, "ls", "/bread").succeeded().out == "loaf\n"
 
     back = dev.run("export", "compose", "-d", "bakery").succeeded().out
     assert 'image: "bakery:1"' in back
     bakery.write_text("name: bakery\nservices: {shop: {image: 'bakery:1', scale: 0}}\n")
-    gone = dev.run("deploy", "--remove-orphans", "--detach", str(bakery)).succeeded()
+    gone = dev.run(*up, "--remove-orphans").succeeded()
     assert "oven is removed" in gone.err

@@ -91,7 +91,7 @@ def library(dev: Dev, tmp_path: Path) -> Iterator[Library]:
     with registry.running(tmp_path / "registry") as images:
         images.push(f"oci:{layout}:one", "library:1")
         (directory / ".env").write_text(f"IMAGE={images.address}/library:1\n")
-        dev.run("volume", "create", "library-shelf", "--size-mb", "1", "-d", "library").succeeded()
+        dev.run("volume", "create", "library-shelf", "--size", "1", "-d", "library").succeeded()
         project = Library(dev, directory / "compose.yaml", layout, images)
         yield project
         project.compose("--profile", "debug", "down", "-v")

@@ -105,14 +105,14 @@ def answers(dev: Dev, domain: str, name: str, *addresses: str) -> dict[str, str]
 
 
 def test_each_project_has_its_own_names(dev: Dev, projects: Path) -> None:
-    def deploy(domain: str, *options: str) -> str:
+    def deploy(domain: str) -> str:
         file = str(projects / f"{domain}.yaml")
-        return dev.run("deploy", "-p", domain, *options, file).succeeded().err
+        return dev.run("compose", "-f", file, "-p", domain, "up", "-d").succeeded().err
 
     for domain in (BLOG, SHOP):
-        deploy(domain, "--detach")
+        deploy(domain)
     for domain in (BLOG, SHOP):  # so `store` passed its check by its own name, and the job ran
-        dev.run("lrp", "wait", "-d", domain, "client").succeeded()
+        dev.run("wait", "-d", domain, "client").succeeded()
     assert "store: no change" in deploy(SHOP)
 
     stores = [dev.run("lrp", "show", "-d", d, "store", "-o", "name").out for d in (BLOG, SHOP)]

@@ -67,7 +67,7 @@ def test_the_process_receives_the_stop_signal_of_its_image(dev, imported, said, 
     dev.run("lrp", "run", name, "--image", "heeds", "--", "sh", "-c", script).succeeded()
     try:
         dev.run("lrp", "restart", name).succeeded()
-        logs = ("lrp", "logs", f"{name}/0", "--previous")
+        logs = ("logs", f"{name}/0", "--previous")
         until("its trap has fired", lambda: "heard" in dev.run(*logs).out)
     finally:
         rm(dev, name)
@@ -91,11 +91,12 @@ def test_a_compose_service_is_reachable_on_its_images_exposed_port(dev, imported
     imported("backend", *SERVES, *EXPOSES)
     file = tmp_path / "compose.yaml"
     file.write_text("name: exposed\nservices: {backend: {image: backend, mem_limit: 32m}}\n")
+    up = ("compose", "-f", str(file), "up", "-d")
     try:
-        assert "exposes port 8081, 9000, 9001" in dev.run("deploy", str(file)).succeeded().err
+        assert "exposes port 8081, 9000, 9001" in dev.run(*up).succeeded().err
         asked = ("wget", "-qO-", "http://backend:8081/index.html")
         assert dev.run("task", "run", "-d", "exposed", "--", *asked).succeeded().out == "here\n"
-        again = dev.run("deploy", str(file)).succeeded().err
+        again = dev.run(*up).succeeded().err
         assert ("backend: no change" in again, "fetching" in again) == (True, False), again
     finally:
         dev.run("lrp", "rm", "backend", "-y")

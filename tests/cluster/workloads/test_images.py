@@ -53,7 +53,7 @@ def test_an_lrp_keeps_its_image_digest_until_a_restart_with_pull(dev, images) ->
     dev.run("lrp", "run", "nginx", "--image", name, "--port", "80").succeeded()
     assert _answer(dev, "nginx") == "one"
     assert f"docker://{name}@sha256:" in dev.run("lrp", "show", "nginx", "-o", "yaml").out
-    log = dev.run("lrp", "logs", "nginx").succeeded()
+    log = dev.run("logs", "nginx").succeeded()
     assert "entry point: nginx -g daemon off;" in log.out
     assert '"GET / HTTP/1.1" 200' in log.out
 
@@ -101,7 +101,7 @@ def test_redis_runs_as_its_own_user_and_writes_only_to_its_volume(dev, images) -
     wanted = ("lrp", "run", "redis", "--image", f"{at.address}/redis:7", "--port", "6379")
     words = (*redis.OPEN_TO_OTHERS, "--databases", "3")
     dev.run(*wanted, "--read-only", "--", *words).succeeded()
-    log = dev.run("lrp", "logs", "redis").succeeded().out
+    log = dev.run("logs", "redis").succeeded().out
     assert "entry point: redis: redis-server --protected-mode no --databases 3" in log
     asked = ("SET a b", "GET a", "SAVE", "CONFIG GET dir", "CONFIG GET databases")
     answers = ["+OK", "b", "+OK", "dir", "/data", "databases", "3", "+OK"]
@@ -207,7 +207,7 @@ def test_a_dockerfile_is_built_into_a_cluster_image(dev, tmp_path) -> None:
     dev.run("bbs", "snapshot", "save", str(folder / "state")).succeeded()
     user.run("image", "build", str(folder), "-t", "built:1", "--build-arg", "WHO=us").succeeded()
     dev.run("lrp", "run", "built", "--image", "built:1").succeeded()
-    assert dev.run("lrp", "logs", "built").succeeded().out == "built for us\n"
+    assert dev.run("logs", "built").succeeded().out == "built for us\n"
     dev.run(
         "exec", "built", "--", "test", "-e", "/bin/Dockerfile", "-a", "!", "-e", "/bin/state"
     ).succeeded()

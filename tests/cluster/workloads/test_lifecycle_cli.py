@@ -87,35 +87,33 @@ def gone(dev: Dev, *names: str) -> None:
 @ONLY_EXEC
 def test_a_good_version_rolls_out_and_a_failing_one_rolls_back(dev: Dev) -> None:
     first = written(dev, "v1.yaml", spec("roll", "1"))
-    planned = dev.run("lrp", "plan", "--exit-code", first)
+    planned = dev.run("plan", "--exit-code", first)
     assert (planned.status, planned.out.splitlines()[0]) == (
         10,
         "roll: create, version 1: 3 instances created",
     )
-    assert f"diegod lrp apply {first} --at 0" in planned.err
-    dev.run("lrp", "apply", "--at", "0", first).succeeded()
+    assert f"diegod apply {first}" in planned.err
+    dev.run("apply", first).succeeded()
     stable(dev, "roll", 1)
-    again = dev.run("lrp", "plan", "--exit-code", first).succeeded()
+    again = dev.run("plan", "--exit-code", first).succeeded()
     assert again.out == "roll: no change\n"
     before = running(dev, "roll")
 
     second = written(dev, "v2.yaml", spec("roll", "2"))
-    plan = dev.run("lrp", "plan", "-o", "json", second).succeeded().record
+    plan = dev.run("plan", "-o", "json", second).succeeded().record
     assert [each["step"] for each in plan["instances"]] == ["REPLACED_START_FIRST"] * 3
     assert [each["path"] for each in plan["changes"]] == ["environment_variables.VERSION"]
-    rolled = dev.run("lrp", "apply", "--at", str(plan["revision"]), second).succeeded()
+    rolled = dev.run("apply", second).succeeded()
     assert "roll is running: 3 of 3" in rolled.err
     after = running(dev, "roll")
     assert sorted(after) == [0, 1, 2]
     assert not {row["instance_guid"] for row in before.values()} & {
         row["instance_guid"] for row in after.values()
     }
-    until("its output", lambda: dev.run("lrp", "logs", "roll/0").succeeded().out == "up 2\n")
-    refused = dev.run("lrp", "apply", "--at", str(plan["revision"]), first)
-    assert (refused.status, refused.out) == (4, "")
+    until("its output", lambda: dev.run("logs", "roll/0").succeeded().out == "up 2\n")
 
     third = written(dev, "v3.yaml", spec("roll", "3", FAILS))
-    failed = dev.run("lrp", "apply", third)
+    failed = dev.run("apply", third)
     assert (failed.status, failed.out) == (1, "")
     assert "roll version 3 failed: " in failed.err
     assert "exited with status 3" in failed.err
@@ -133,7 +131,7 @@ def test_a_good_version_rolls_out_and_a_failing_one_rolls_back(dev: Dev) -> None
     assert same.out == "versions 2 and 4 have the same definition\n"
 
     dev.run("lrp", "rollback", "roll", "--to", "1").succeeded()
-    until("its output", lambda: dev.run("lrp", "logs", "roll/0").succeeded().out == "up 1\n")
+    until("its output", lambda: dev.run("logs", "roll/0").succeeded().out == "up 1\n")
     assert outcomes(dev, "roll")[0] == (5, "STABLE", 1)
     gone(dev, "roll")
     assert dev.run("lrp", "show", "roll").status == 3
@@ -141,24 +139,24 @@ def test_a_good_version_rolls_out_and_a_failing_one_rolls_back(dev: Dev) -> None
 
 @ONLY_EXEC
 def test_the_spec_from_show_plans_no_change_after_an_update_by_flags(dev: Dev) -> None:
-    dev.run("lrp", "apply", written(dev, "flags.yaml", spec("flags", "1"))).succeeded()
+    dev.run("apply", written(dev, "flags.yaml", spec("flags", "1"))).succeeded()
     stable(dev, "flags", 1)
     words = ["-e", "VERSION=2", "-m", "48", "--max-in-flight", "3", "--order", "stop-first"]
     dev.run("lrp", "update", "flags", *words).succeeded()
     shown = dev.run("lrp", "show", "-o", "yaml", "flags").succeeded()
-    plan = dev.run("lrp", "plan", "--exit-code", "-", given=shown.stdout).succeeded()
+    plan = dev.run("plan", "--exit-code", "-", given=shown.stdout).succeeded()
     assert plan.out == "flags: no change\n"
     assert "memory_mb: 48\n" in shown.out
     assert "  order: STOP_FIRST\n" in shown.out
     dev.run("lrp", "scale", "flags", "1").succeeded()
     shown = dev.run("lrp", "show", "-o", "yaml", "flags").succeeded()
-    plan = dev.run("lrp", "plan", "--exit-code", "-", given=shown.stdout).succeeded()
+    plan = dev.run("plan", "--exit-code", "-", given=shown.stdout).succeeded()
     gone(dev, "flags")
 
 
 @ONLY_EXEC
 def test_canaries_wait_for_manual_promotion(dev: Dev) -> None:
-    dev.run("lrp", "apply", written(dev, "c1.yaml", spec("canary", "1"))).succeeded()
+    dev.run("apply", written(dev, "c1.yaml", spec("canary", "1"))).succeeded()
     stable(dev, "canary", 1)
     waits = dev.run("lrp", "update", "canary", "-e", "VERSION=2", "--canaries", "1").succeeded()
     assert "diegod lrp promote canary" in waits.err
@@ -173,7 +171,7 @@ def test_canaries_wait_for_manual_promotion(dev: Dev) -> None:
 
 @ONLY_EXEC
 def test_instances_can_be_retired_stopped_started_and_restarted(dev: Dev) -> None:
-    dev.run("lrp", "apply", written(dev, "life.yaml", spec("life", "1", instances=2))).succeeded()
+    dev.run("apply", written(dev, "life.yaml", spec("life", "1", instances=2))).succeeded()
     stable(dev, "life", 1)
     before = running(dev, "life")
     retired = dev.run("lrp", "retire", "life/1").succeeded()
@@ -195,14 +193,14 @@ def test_instances_can_be_retired_stopped_started_and_restarted(dev: Dev) -> Non
     assert not {row["instance_guid"] for row in started.values()} & {
         row["instance_guid"] for row in restarted.values()
     }
-    dev.run("lrp", "wait", "life").succeeded()
+    dev.run("wait", "life").succeeded()
     gone(dev, "life")
-    dev.run("lrp", "wait", "life", "--for", "gone").succeeded()
+    dev.run("wait", "life", "--for", "gone").succeeded()
 
 
 @ONLY_EXEC
 def test_a_drain_empties_a_cell_without_downtime(dev: Dev) -> None:
-    dev.run("lrp", "apply", written(dev, "moved.yaml", spec("moved", "1"))).succeeded()
+    dev.run("apply", written(dev, "moved.yaml", spec("moved", "1"))).succeeded()
     stable(dev, "moved", 1)
     assert {row["cell_id"] for row in ps(dev, "moved")} == {"cell-1", "cell-2"}
     drained = dev.run("cell", "drain", "cell-2").succeeded()
@@ -224,7 +222,7 @@ def test_a_drain_empties_a_cell_without_downtime(dev: Dev) -> None:
 @ONLY_EXEC
 def test_a_drain_stops_at_its_deadline_and_lists_remaining_workloads(dev: Dev) -> None:
     run_on(dev, "stays", "cell-2", "sleep 600")
-    drained = dev.run("cell", "drain", "cell-2", "--deadline-s", "2")
+    drained = dev.run("cell", "drain", "cell-2", "--deadline", "2s")
     assert (drained.status, drained.out) == (1, "")
     assert "cell-2 was not empty at the drain deadline; stopped: task stays" in drained.err
     ended = dev.run("task", "wait", "stays", "-o", "json")
@@ -235,7 +233,7 @@ def test_a_drain_stops_at_its_deadline_and_lists_remaining_workloads(dev: Dev) -
 
 
 def run_on(dev: Dev, guid: str, cell: str, command: str) -> Done:
-    words = ["--detach", "--guid", guid, "--on", cell, "sh", "-c", command]
+    words = ["--detach", "--name", guid, "--on", cell, "sh", "-c", command]
     done = dev.run("task", "run", *words).succeeded()
     until(
         f"{guid} runs",
@@ -246,23 +244,24 @@ def run_on(dev: Dev, guid: str, cell: str, command: str) -> Done:
 
 
 @ONLY_EXEC
-def test_a_bulk_submit_reports_the_result_of_each_task(dev: Dev) -> None:
-    good = [task(f"many-{number}", f"echo {number}") for number in range(20)]
-    submitted = dev.run("task", "submit", "--wait", written(dev, "many.yaml", *good)).succeeded()
-    assert submitted.out.count("exit status 0") == 20
-    again = dev.run("task", "submit", written(dev, "many.yaml", *good)).succeeded()
-    assert again.err.count("already exists (COMPLETED)") == 20
-    other = task("many-0", "echo other")
-    mixed = dev.run("task", "submit", written(dev, "mixed.yaml", other, task("fresh", "exit 3")))
-    assert (mixed.status, mixed.out) == (4, "fresh\n")
-    assert "1 of 2 tasks were rejected" in mixed.err
+def test_apply_reports_the_result_of_each_task(dev: Dev) -> None:
+    guids = [f"many-{number}" for number in range(20)]
+    many = written(dev, "many.yaml", *(task(guid, "true") for guid in guids))
+    dev.run("apply", many).succeeded()
+    assert dev.run("task", "wait", *guids).succeeded().out.count("exit status 0") == 20
+    assert dev.run("apply", many).succeeded().err.count("already exists (COMPLETED)") == 20
+    fresh = task("fresh", "exit 3")
+    mixed = dev.run("apply", written(dev, "mixed.yaml", task("many-0", "echo other"), fresh))
+    assert (mixed.status, "many-0 already exists" in mixed.err) == (4, True)
+    assert dev.run("task", "show", "fresh").status == 3
+    dev.run("apply", written(dev, "fresh.yaml", fresh)).succeeded()
     failed = dev.run("task", "wait", "fresh", "many-1", "-o", "json")
     assert failed.status == 1
     assert [each["exit_status"] for each in failed.records] == [3, 0]
     rerun = dev.run("task", "rerun", "--wait", "-o", "json", "many-1").succeeded().record
     assert rerun["task_guid"].startswith("many-1-rerun-")
     dev.run("task", "rm", "many-1").succeeded()
-    tombstone = dev.run("task", "submit", written(dev, "late.yaml", task("many-1", "echo 1")))
+    tombstone = dev.run("apply", written(dev, "late.yaml", task("many-1", "true")))
     assert (tombstone.status, tombstone.out) == (4, "")
     assert "many-1 was deleted" in tombstone.err
 
@@ -270,7 +269,7 @@ def test_a_bulk_submit_reports_the_result_of_each_task(dev: Dev) -> None:
 @ONLY_EXEC
 def test_the_result_of_a_task_is_returned(dev: Dev) -> None:
     done = dev.run(
-        "task", "run", "--guid", "result", "--result-file", "/tmp/lifecycle-result",
+        "task", "run", "--name", "result", "--result-file", "/tmp/lifecycle-result",
         "sh", "-c", "printf '42 rows' > /tmp/lifecycle-result",
     )  # fmt: skip
     done.succeeded()
@@ -282,7 +281,7 @@ def test_the_result_of_a_task_is_returned(dev: Dev) -> None:
 def test_all_tasks_of_a_domain_can_be_cancelled(dev: Dev) -> None:
     going = [task(f"going-{n}", "sleep 600", domain="shop") for n in range(3)]
     other = task("other", "sleep 600")
-    dev.run("task", "submit", written(dev, "going.yaml", *going, other)).succeeded()
+    dev.run("apply", written(dev, "going.yaml", *going, other)).succeeded()
     cancelled = dev.run("task", "cancel", "-d", "shop").succeeded()
     assert cancelled.err == "3 tasks in domain shop cancelled\n"
     states = dev.run("task", "ls", "-d", "shop", "-o", "json").records
@@ -314,7 +313,7 @@ def test_a_schedule_is_dispatched_with_parameters(dev: Dev) -> None:
     done = dev.run("task", "dispatch", "by-hand", "-p", "REGION=eu", "--wait", "-o", "json")
     [ended] = done.succeeded().records
     assert ended["task_guid"].startswith("by-hand-dispatched-")
-    assert dev.run("task", "logs", ended["task_guid"]).out == "eu 1\n"
+    assert dev.run("logs", ended["task_guid"]).out == "eu 1\n"
 
 
 @ONLY_EXEC
@@ -339,7 +338,7 @@ def test_a_schedule_is_created_shown_paused_and_removed(dev: Dev) -> None:
 
 @ONLY_EXEC
 def test_a_domain_can_be_created_listed_and_removed(dev: Dev) -> None:
-    dev.run("domain", "set", "shop", "--ttl-s", "60").succeeded()
+    dev.run("domain", "set", "shop", "--ttl", "60s").succeeded()
     fresh = {each["domain"]["domain"]: each["fresh"] for each in domains(dev)}
     assert fresh["shop"] is True
     dev.run("domain", "rm", "shop").succeeded()

@@ -98,7 +98,7 @@ def web_spec(dev: Dev, name: str, **fields: object) -> str:
 def test_a_web_server_is_started_scaled_and_removed(dev: Dev) -> None:
     file = dev.terminal.home / "web.yaml"
     file.write_text(web_spec(dev, "web"))
-    started = dev.run("lrp", "apply", str(file)).succeeded()
+    started = dev.run("apply", str(file)).succeeded()
     assert started.stdout == b""
     assert "web is running: 2 of 2" in started.err
     rows = ps(dev, "web")
@@ -139,10 +139,10 @@ def status_of(row: dict[str, Any]) -> int:
 def test_applying_the_output_of_lrp_show_changes_nothing(dev: Dev) -> None:
     file = dev.terminal.home / "round.yaml"
     file.write_text(web_spec(dev, "round"))
-    dev.run("lrp", "apply", str(file)).succeeded()
+    dev.run("apply", str(file)).succeeded()
     shown = dev.run("lrp", "show", "-o", "yaml", "round").succeeded()
     before = until("a stable first version", lambda: rolled_out(dev, "round"))
-    again = dev.run("lrp", "apply", "-", given=shown.stdout).succeeded()
+    again = dev.run("apply", "-", given=shown.stdout).succeeded()
     assert "round: no change" in again.err
     after = dev.run("lrp", "show", "-o", "json", "round").record
     assert after["desired_lrp"]["provenance"] == before["desired_lrp"]["provenance"]
@@ -150,7 +150,7 @@ def test_applying_the_output_of_lrp_show_changes_nothing(dev: Dev) -> None:
     dev.run("lrp", "scale", "round", "1").succeeded()
     scaled = dev.run("lrp", "show", "-o", "yaml", "round").succeeded()
     assert "\ninstances: 1\n" in scaled.out
-    assert "no change" in dev.run("lrp", "apply", "-", given=scaled.stdout).succeeded().err
+    assert "no change" in dev.run("apply", "-", given=scaled.stdout).succeeded().err
     rm(dev, "round")
 
 
@@ -176,31 +176,17 @@ def test_a_changed_definition_replaces_every_instance(dev: Dev) -> None:
 
 
 @ONLY_EXEC
-def test_a_concurrent_change_is_not_overwritten(dev: Dev) -> None:
-    run_lrp(dev, "shared", "--detach", "sh", "-c", GOES_ON).succeeded()
-    shown = dev.run("lrp", "show", "-o", "json", "shared").record
-    revision = shown["desired_lrp"]["provenance"]["revision"]
-    file = dev.terminal.home / "shared.yaml"
-    file.write_bytes(dev.run("lrp", "show", "-o", "yaml", "shared").stdout + b"annotation: mine\n")
-    dev.run("lrp", "scale", "shared", "2").succeeded()
-    refused = dev.run("lrp", "apply", "--at", str(revision), str(file))
-    assert (refused.status, refused.out) == (4, "")
-    assert "shared" in refused.err
-    rm(dev, "shared")
-
-
-@ONLY_EXEC
-def test_lrp_logs_shows_the_output_of_each_instance(dev: Dev) -> None:
+def test_logs_shows_the_output_of_each_instance(dev: Dev) -> None:
     run_lrp(dev, "talk", "-n", "2", "sh", "-c", GOES_ON).succeeded()
     for index in (0, 1):
         expected = f"up {index}\n"
-        until(expected, lambda: dev.run("lrp", "logs", f"talk/{index}").out == expected)  # noqa: B023
-    both = dev.run("lrp", "logs", "talk").succeeded().out
+        until(expected, lambda: dev.run("logs", f"talk/{index}").out == expected)  # noqa: B023
+    both = dev.run("logs", "talk").succeeded().out
     assert sorted(line.split() for line in both.splitlines()) == [
         ["talk/0", "up", "0"],
         ["talk/1", "up", "1"],
     ]
-    assert dev.run("lrp", "logs", "talk/7").status == 3
+    assert dev.run("logs", "talk/7").status == 3
     rm(dev, "talk")
 
 
@@ -219,7 +205,7 @@ def test_a_crash_loop_is_reported_with_its_reason(dev: Dev) -> None:
     shown = dev.run("lrp", "ps", "oops").succeeded().out
     assert "CRASHED" in shown
     assert "exited with status 7" in shown
-    assert dev.run("lrp", "logs", "oops/0").stdout == b"last words\n"
+    assert dev.run("logs", "oops/0").stdout == b"last words\n"
     rm(dev, "oops")
 
 
@@ -261,7 +247,7 @@ def test_a_404_response_fails_the_health_check(dev: Dev) -> None:
             crash_policy=once,
         )
     )
-    done = dev.run("lrp", "apply", str(file))
+    done = dev.run("apply", str(file))
     assert done.status == 1, done.shown
     assert "404" in done.err.splitlines()[-1]
     [row] = ps(dev, "lost")
@@ -319,7 +305,7 @@ def test_all_spec_errors_are_reported_together_and_nothing_is_stored(idle_bbs: T
     listing = ("user", "credentials", "--list")
     until("the client's certificate is recorded", lambda: "current" in idle_bbs.run(*listing).out)
     before = idle_bbs.run("bbs", "status", "-o", "json").record["revision"]
-    done = idle_bbs.run("lrp", "apply", str(file))
+    done = idle_bbs.run("apply", str(file))
     assert (done.status, done.out) == (2, "")
     *lines, last = done.err.splitlines()
     assert last == "diegod: nothing was stored"
@@ -335,7 +321,7 @@ def test_no_file_is_applied_if_one_is_invalid(dev: Dev) -> None:
     good, bad = dev.terminal.home / "good.yaml", dev.terminal.home / "bad.yaml"
     good.write_text(web_spec(dev, "good"))
     bad.write_text(web_spec(dev, "bad", cpu_weight=0))
-    done = dev.run("lrp", "apply", str(good), str(bad))
+    done = dev.run("apply", str(good), str(bad))
     assert (done.status, done.out) == (2, "")
     assert f"{bad}:" in done.err
     assert dev.run("lrp", "show", "good").status == 3

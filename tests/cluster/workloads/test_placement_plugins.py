@@ -67,7 +67,7 @@ def test_plugins_get_parameters_and_measurements_and_numbers_are_compared(termin
         action = {"run": {"path": "sleep", "args": ["600"]}}
         spec = {"kind": "lrp", "process_guid": name, "rootfs": "preloaded:busybox", "instances": 1}
         given = json.dumps(spec | {"action": action, "placement": placement}).encode()
-        return dev.run("lrp", "apply", "-", "--detach", given=given).succeeded()
+        return dev.run("apply", "-", "--detach", given=given).succeeded()
 
     tagged = terminal.with_environ(DIEGOD_CELL__OPTIONAL_PLACEMENT_TAGS='["price=0.9"]')
     with dev_cluster(tagged, "exec") as dev:

@@ -113,15 +113,15 @@ def test_stdout_and_stderr_arrive_unchanged_and_separate(dev: Dev, image: Path) 
     assert out.stdout == data
     guid = "both-streams"
     script = f"cat {file} >&2; echo -n end"
-    both = run_task(dev, "--rootfs", rootfs, "--guid", guid, "sh", "-c", script)
+    both = run_task(dev, "--rootfs", rootfs, "--name", guid, "sh", "-c", script)
     assert (both.status, both.stdout) == (0, b"end")
     assert both.stderr == data
-    later = dev.run("task", "logs", guid).succeeded()
+    later = dev.run("logs", guid).succeeded()
     assert (later.stdout, later.stderr) == (b"end", data)
 
 
 def test_a_missing_executable_gives_exit_status_127(dev: Dev) -> None:
-    done = run_task(dev, "--guid", "no-program", "/no/such/program")
+    done = run_task(dev, "--name", "no-program", "/no/such/program")
     assert (done.status, done.stdout) == (127, b"")
     [line] = done.err.splitlines()
     assert line.startswith("diegod: task no-program could not be run: ")
@@ -143,7 +143,7 @@ def test_a_usage_error_gives_exit_status_125(dev: Dev) -> None:
 
 @ONLY_EXEC
 def test_a_timeout_stops_the_task(dev: Dev) -> None:
-    done = run_task(dev, "--guid", "slow", "--timeout-s", "1", "sh", "-c", f"echo $$; {GOES_ON}")
+    done = run_task(dev, "--name", "slow", "--timeout", "1s", "sh", "-c", f"echo $$; {GOES_ON}")
     assert done.status == 124, done.shown
     assert done.err == "diegod: task slow timed out after 1 s\n"
     if dev.backend == "exec":
@@ -152,7 +152,7 @@ def test_a_timeout_stops_the_task(dev: Dev) -> None:
 
 def test_ctrl_c_cancels_the_task(dev: Dev) -> None:
     process = dev.terminal.start(
-        "task", "run", "--guid", "interrupted", "sh", "-c", f"echo up; {GOES_ON}"
+        "task", "run", "--name", "interrupted", "sh", "-c", f"echo up; {GOES_ON}"
     )
     assert process.stdout is not None
     assert process.stdout.readline() == b"up\n"
@@ -169,19 +169,19 @@ def test_ctrl_c_cancels_the_task(dev: Dev) -> None:
 def test_a_submitted_task_can_be_awaited_inspected_and_removed(dev: Dev) -> None:
     file = dev.terminal.home / "tasks.yaml"
     file.write_text(f"{spec('life-a', 'echo a')}---\n{spec('life-b', 'echo b >&2; exit 4')}")
-    stored = dev.run("task", "submit", str(file)).succeeded()
-    assert stored.out == "life-a\nlife-b\n"
+    stored = dev.run("apply", str(file)).succeeded()
+    assert stored.err.count(" is stored ") == 2
     assert dev.run("task", "wait", "life-a").succeeded().out.count("\n") == 2
     assert dev.run("task", "wait", "life-a", "life-b").status == 1
-    again = dev.run("task", "submit", str(file)).succeeded()
+    again = dev.run("apply", str(file)).succeeded()
     assert again.err.splitlines() == [
         "task life-a already exists (COMPLETED)",
         "task life-b already exists (COMPLETED)",
     ]
     listed = {task["task_guid"]: task for task in dev.run("task", "ls", "-o", "json").records}
     assert (listed["life-a"]["exit_status"], listed["life-b"]["exit_status"]) == (0, 4)
-    assert dev.run("task", "logs", "life-a").stdout == b"a\n"
-    assert dev.run("task", "logs", "life-b").stderr == b"b\n"
+    assert dev.run("logs", "life-a").stdout == b"a\n"
+    assert dev.run("logs", "life-b").stderr == b"b\n"
     assert "life-a" in dev.run("task", "show", "life-a").succeeded().out
     dev.run("task", "rm", "life-a", "life-b").succeeded()
     gone = dev.run("task", "show", "life-a")
@@ -192,9 +192,9 @@ def test_a_submitted_task_can_be_awaited_inspected_and_removed(dev: Dev) -> None
 def test_the_same_guid_with_another_definition_is_rejected(dev: Dev) -> None:
     file = dev.terminal.home / "one.yaml"
     file.write_text(spec("taken", "true"))
-    dev.run("task", "submit", "--wait", str(file)).succeeded()
+    dev.run("apply", str(file)).succeeded()
     file.write_text(spec("taken", "false"))
-    refused = dev.run("task", "submit", str(file))
+    refused = dev.run("apply", str(file))
     assert (refused.status, refused.out) == (4, "")
     assert "taken" in refused.err
 
@@ -204,10 +204,11 @@ def test_the_output_of_task_show_is_a_valid_spec(dev: Dev) -> None:
     fields = {"environment_variables": {"COUNTRY": "no", "VERSION": "1.10"}, "memory_mb": 32}
     file = dev.terminal.home / "full.yaml"
     file.write_text(spec("round", "echo $COUNTRY $VERSION", **fields))
-    dev.run("task", "submit", "--wait", str(file)).succeeded()
-    assert dev.run("task", "logs", "round").stdout == b"no 1.10\n"
+    dev.run("apply", str(file)).succeeded()
+    dev.run("task", "wait", "round").succeeded()
+    assert dev.run("logs", "round").stdout == b"no 1.10\n"
     shown = dev.run("task", "show", "-o", "yaml", "round").succeeded()
-    again = dev.run("task", "submit", "-", given=shown.stdout).succeeded()
+    again = dev.run("apply", "-", given=shown.stdout).succeeded()
     assert again.err == "task round already exists (COMPLETED)\n"
 
 
@@ -215,7 +216,7 @@ def test_the_output_of_task_show_is_a_valid_spec(dev: Dev) -> None:
 def test_cancel_stops_a_running_task(dev: Dev) -> None:
     detached = dev.run("task", "run", "--detach", "sh", "-c", f"echo up; {GOES_ON}").succeeded()
     guid = detached.out.strip()
-    until("its first line", lambda: dev.run("task", "logs", guid).stdout == b"up\n")
+    until("its first line", lambda: dev.run("logs", guid).stdout == b"up\n")
     dev.run("task", "cancel", guid).succeeded()
     assert dev.run("task", "wait", guid).status == 1
     task = dev.run("task", "show", "-o", "json", guid).record
@@ -223,23 +224,23 @@ def test_cancel_stops_a_running_task(dev: Dev) -> None:
 
 
 def test_a_finished_task_is_not_reported_as_cancelled(dev: Dev) -> None:
-    dev.run("task", "run", "--guid", "over", "true").succeeded()
+    dev.run("task", "run", "--name", "over", "true").succeeded()
     assert "task over had already finished" in dev.run("task", "cancel", "over").succeeded().err
 
 
 @ONLY_EXEC
 def test_logs_are_followed_until_the_task_exits(dev: Dev) -> None:
     guid = "talker"
-    run = ["task", "run", "--detach", "--guid", guid]
+    run = ["task", "run", "--detach", "--name", guid]
     dev.run(*run, "sh", "-c", "echo first; sleep 1; echo last").succeeded()
     until("a cell", lambda: dev.run("task", "show", "-o", "json", guid).record["cell_id"])
-    assert dev.run("task", "logs", "-f", guid).succeeded().stdout == b"first\nlast\n"
-    assert dev.run("task", "logs", "--tail", "1", guid).stdout == b"last\n"
+    assert dev.run("logs", "-f", guid).succeeded().stdout == b"first\nlast\n"
+    assert dev.run("logs", "--tail", "1", guid).stdout == b"last\n"
 
 
 @ONLY_EXEC
 def test_run_with_rm_leaves_no_record(dev: Dev) -> None:
-    assert run_task(dev, "--rm", "--guid", "short-lived", "true").status == 0
+    assert run_task(dev, "--rm", "--name", "short-lived", "true").status == 0
     assert dev.run("task", "show", "short-lived").status == 3
 
 
@@ -250,13 +251,14 @@ def test_each_task_starts_once(dev: Dev) -> None:
     guids = [f"once-{number}" for number in range(10)]
     documents = [spec(guid, f"echo {guid} >> {starts}") for guid in guids]
     given = "---\n".join(documents).encode()
-    dev.run("task", "submit", "--wait", "-", given=given).succeeded()
+    dev.run("apply", "-", given=given).succeeded()
+    dev.run("task", "wait", *guids).succeeded()
     assert sorted(whole_lines(starts)) == sorted(guids)
 
 
 @pytest.fixture(scope="module")
 def finished_task(dev: Dev) -> str:
-    assert run_task(dev, "--guid", "keys", "-e", "A=b", "true").status == 0
+    assert run_task(dev, "--name", "keys", "-e", "A=b", "true").status == 0
     return "keys"
 
 
@@ -338,7 +340,7 @@ async def test_an_array_runs_each_index_and_reruns_the_failed_ones(dev: Dev) -> 
         await tasks.delete(f"{array.task_guid}_1")
         again = f"{array.task_guid}-again"
         await tasks.rerun(array.task_guid, failed_only=True, new_guid=again)
-        logs = await asyncio.to_thread(dev.run, "task", "logs", "-f", again)
+        logs = await asyncio.to_thread(dev.run, "logs", "-f", again)
         assert (logs.status, logs.out) == (0, f"{again}_1  1\n{again}_3  3\n")
         await tasks.wait(again)
         await tasks.delete(again)
@@ -359,6 +361,6 @@ async def test_waiting_for_a_cancelled_array_returns_final_counts(dev: Dev) -> N
 
 @pytest.mark.ci
 def test_a_memory_limit_that_the_backend_ignores_is_reported(dev):
-    ran = dev.run("task", "run", "--memory-mb", "48", "--", "true").succeeded()
+    ran = dev.run("task", "run", "--memory", "48", "--", "true").succeeded()
     assert (b"(48 MB) is not enforced" in ran.stderr) == (dev.backend == "exec")
     assert b"not enforced" not in dev.run("task", "run", "--", "true").succeeded().stderr

@@ -24,9 +24,9 @@ def import_image(site: SystemdSite, host: SystemdHost) -> None:
 
 def start(host: SystemdHost, *, cell: str = "", flags: str = "") -> None:
     """Create the volume `data` and the LRP `db`."""
-    host.run(f"diegod volume create data --size-mb 1024 {f'--cell {cell}' if cell else ''}")
+    host.run(f"diegod volume create data --size 1024 {f'--cell {cell}' if cell else ''}")
     host.run(
-        "diegod lrp run db --image postgres --user postgres --memory-mb 512 --port 5432 "
+        "diegod lrp run db --image postgres --user postgres --memory 512 --port 5432 "
         "-e POSTGRES_PASSWORD=example -e 'POSTGRES_INITDB_ARGS=--no-sync --data-checksums' "
         f"-v data:/var/lib/postgresql/data {flags}"
     )

@@ -27,7 +27,7 @@ class WebSite:
         for name, role in (("m2", "cell"), ("m3", "router")):
             token = self.run("m1", f"diegod token create --role {role}")
             site.hosts[name].run("diegod join 10.0.0.1:8889 --token-file -", input=token)
-        site.hosts["m1"].run("cat > web.yaml; diegod lrp apply web.yaml", input=_SPEC)
+        site.hosts["m1"].run("cat > web.yaml; diegod apply web.yaml", input=_SPEC)
         self.wait_until_working()
 
     def run(self, machine: str, line: str) -> str:

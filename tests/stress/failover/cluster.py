@@ -44,9 +44,7 @@ class DatabaseCluster:
         for database in self.clients:
             name = database.name
             self.images.install(database, self.operator)
-            self.operator.run(
-                f"diegod volume create {name} --size-mb {_SIZES_MB[name]} --replicas 2"
-            )
+            self.operator.run(f"diegod volume create {name} --size {_SIZES_MB[name]} --replicas 2")
             database.start(self.operator, name, database.port)
             until(f"{name} accepts connections", partial(self._is_up, database, first), WAIT_S)
             self.query(database, first, database.schema)

@@ -39,7 +39,7 @@ class Database:
         """Run the LRP `name` on the volume `name`, with `port` as its host port."""
         script = shlex.quote(f"{_NEW_WRITER}; {self.server}")
         operator.run(
-            f"diegod lrp run {name} --image {self.name} --user {self.user} --memory-mb 1024 "
+            f"diegod lrp run {name} --image {self.name} --user {self.user} --memory 1024 "
             f"-p {port}:{self.port} -v {name}:{self.directory} -- sh -ec {script}"
         )
 

@@ -60,7 +60,7 @@ class Scene:
     def elect(self, host: SystemdHost) -> None:
         operator = self.cluster.operator
         if members.leader(operator) != host.name:
-            operator.run(f"diegod bbs transfer {host.name} --timeout-s 30")
+            operator.run(f"diegod bbs transfer {host.name} --request-timeout 30s")
             members.wait_for_leader(operator, host.name)
 
     def outlast_lease(self) -> None:
@@ -299,7 +299,7 @@ def cordoned_replica(scene: Scene) -> None:
 def drain(scene: Scene) -> None:
     operator, name = scene.cluster.operator, scene.primary.name
     scene.repairs.callback(operator.run, f"diegod cell uncordon {name}")
-    operator.run(f"diegod cell drain {name} --deadline-s 180")
+    operator.run(f"diegod cell drain {name} --deadline 180s")
 
 
 def move(scene: Scene) -> None:
@@ -310,7 +310,7 @@ def move(scene: Scene) -> None:
 
 def _cordon(scene: Scene, host: SystemdHost) -> None:
     operator = scene.cluster.operator
-    scene.repairs.callback(operator.run, f"diegod cell uncordon {host.name} --timeout-s 60")
+    scene.repairs.callback(operator.run, f"diegod cell uncordon {host.name} --request-timeout 60s")
     operator.run(f"diegod cell cordon {host.name}")
 
 

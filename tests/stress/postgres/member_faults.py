@@ -35,7 +35,7 @@ class MemberFaults:
 
     def _maybe_elect(self, host):
         if self.random.random() < 0.5 and members.leader(self.db.operator) != host.name:
-            self.db.run(f"bbs transfer {host.name} --timeout-s 30")
+            self.db.run(f"bbs transfer {host.name} --request-timeout 30s")
 
     def power_cut(self, role="primary"):
         self._maybe_elect(host := self.roles[role])

@@ -86,7 +86,7 @@ def _deploy(site: SiteOnMachines, backend: str) -> dict[str, Client]:
     furnish(site.site, router, {"router.emitters.haproxy": haproxy})
     site.processes.start(ROUTER)
     command = ["sh", "-c", PAGE] if backend == "runc" else Host(backend).web
-    words = ("-n", str(INSTANCES), "-p", "8080", "--check", "http:8080", "--min-healthy-ms", "500")
+    words = ("-n", str(INSTANCES), "-p", "8080", "--check", "http:8080", "--min-healthy", "500ms")
     site.run("lrp", "run", GUID, *words, "--route", _ROUTER_HOST, "--", *command)
     until("the route works", lambda: _is_routed(first.pid))
     clients = {"route": Client(f"{_ROUTER_HOST}:{_ROUTER_PORT}", first.inside)}

@@ -87,7 +87,7 @@ def an_lrp_row(guid: str = "web", instances: int = 3) -> DesiredLrp:
     row = lrp_row(definition)
     row.definition_revision = 10
     row.created_at.CopyFrom(ago(7200))
-    row.provenance.CopyFrom(by(11, "user/alice", "diegod lrp apply"))
+    row.provenance.CopyFrom(by(11, "user/alice", "diegod apply"))
     row.counts.CopyFrom(InstanceCounts(running=max(instances - 1, 0), crashed=1))
     row.definition.CopyFrom(definition)
     return row
@@ -320,7 +320,7 @@ def a_version_of(number: int = 2) -> LrpVersion:
         definition_revision=10,
         at=ago(600),
         by="user/alice",
-        cause="diegod lrp apply",
+        cause="diegod apply",
         outcome=LrpVersion.FAILED,
         reason="web/0 crashed 3 times",
     )

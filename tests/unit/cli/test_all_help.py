@@ -151,8 +151,6 @@ def test_the_first_screen_names_real_commands_and_no_duplicates(run: Run) -> Non
     assert {"push", "compose up", "run IMAGE"} <= set(rows)
     for name in (each for row in rows for each in row.split(", ")):
         assert run(*filter(str.islower, name.split()), "-h").status == 0
-    assert "deploy " not in run("--help").text.replace("and deploy ", "")
-    assert "\n  apply " not in run("lrp", "--help").text
 
 
 def test_common_options_exist() -> None:

@@ -47,7 +47,7 @@ def test_show_lists_what_would_be_removed(domains: FakeCluster, run: Run) -> Non
     [("60", "domain shop is fresh for 60 s\n"), ("0", "domain shop is fresh indefinitely\n")],
 )
 def test_set_sends_the_ttl(ttl: str, said: str, domains: FakeCluster, run: Run) -> None:
-    result = run("domain", "set", "shop", "--ttl-s", ttl)
+    result = run("domain", "set", "shop", "--ttl", f"{ttl}s")
     assert (result.status, result.err) == (0, said)
     (request,) = domains.asked("DomainService/Upsert")
     assert (request.domain, request.ttl_s, bool(request.request_id)) == ("shop", int(ttl), True)
@@ -71,11 +71,11 @@ def test_quota_changes_only_the_specified_limits(domains: FakeCluster, run: Run)
     status = a_domain()
     status.domain.quota.CopyFrom(DomainQuota(memory_mb=512, instances=3))
     domains.calls["DomainService/List"] = ListDomainsReply(domains=[status])
-    result = run("domain", "quota", "shop", "--memory-mb", "8g", "--tasks", "0")
+    result = run("domain", "quota", "shop", "--memory", "8g", "--tasks", "0")
     assert result.status == 0, result.err
     (request,) = domains.asked("DomainService/Upsert")
     assert request.quota == DomainQuota(memory_mb=8192, instances=3, tasks_pending=0)
     assert request.keep_freshness
     assert run("domain", "quota", "shop", "--default").status == 0
     assert domains.asked("DomainService/Upsert")[-1].quota == DomainQuota()
-    assert run("domain", "quota", "shop", "--memory-mb", "much").status == 2
+    assert run("domain", "quota", "shop", "--memory", "much").status == 2

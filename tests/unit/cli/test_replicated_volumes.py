@@ -89,10 +89,10 @@ def test_create_has_a_default_size_and_warns_of_too_few_cells(run: Run, cluster:
     "arguments",
     [
         "create data --replicas 6",
-        "create data --size-mb 9 --max-loss 1m",
+        "create data --size 9 --max-loss 1m",
         "create data --replicas 2 --max-loss 0",
         "update data",
-        "update data --size-mb 0",
+        "update data --size 0",
         "update data --replicas 0",
         "update data --max-loss 19s",
         "update data --max-loss 9999h",

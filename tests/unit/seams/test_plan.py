@@ -1,4 +1,4 @@
-"""`lrp plan` predicts exactly which instances `apply` changes, and how.
+"""`plan` predicts exactly which instances `apply` changes, and how.
 
 The plan is a pure function of the rows. The actual result comes from the real BBS rules and the
 brain's convergence, and is read from the history of all changes.

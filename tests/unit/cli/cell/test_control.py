@@ -87,7 +87,7 @@ def test_drain_reports_blockers_and_exits_when_the_cell_is_empty(
     cells: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("diegod.deploy.waiting.drain.LOOK_EVERY_S", 0.0)
-    result = run("cell", "drain", "cell-1", "--deadline-s", "70")
+    result = run("cell", "drain", "cell-1", "--deadline", "70s")
     assert result.status == 0
     assert result.err.splitlines() == [
         "cell-1 is draining, with a deadline of 70 s",

@@ -30,7 +30,8 @@ def cells(cluster):
         a_cell(f"cell-{n}", cordoned=n == 1, allowed_capabilities=["CHOWN"]) for n in (1, 2, 3)
     ]
     cluster.streams["CellService/List"] = [ListCellsReply(cells=statuses)]
-    cluster.calls["ClusterService/GetBbsStatus"] = GetBbsStatusReply(cluster_format=4)
+    cluster.calls["ClusterService/GetBbsStatus"] = GetBbsStatusReply(cluster_format=7)
+    cluster.calls["LrpService/Get"] = DomainError(Reason.RESOURCE_NOT_FOUND, "there is none")
     return cluster
 
 
@@ -55,19 +56,12 @@ def setting(key, cell_id, value):
 def test_the_command_names_the_best_cell(cells, run, home, more, settings, words):
     cells.calls["SettingService/List"] = ListSettingsReply(settings=settings)
     (home / "web.yaml").write_text(SPEC + more)
-    result = run("lrp", "apply", "web.yaml")
+    result = run("apply", "web.yaml")
     assert result.status == 4, result.err
     (line,) = (each for each in result.err.splitlines() if "diegod config" in each)
     command = shlex.split(line[line.index("diegod config") :])
     assert command == [*["diegod", "config", "set", "grants", "--domain", "shop"], *words]
     assert not cells.asked("LrpService/Desire")
-
-
-def test_a_cluster_of_an_earlier_release_must_be_upgraded(cells, run):
-    cells.calls["SettingService/List"] = DomainError(Reason.UNIMPLEMENTED, "older")
-    cells.calls["ClusterService/GetBbsStatus"] = GetBbsStatusReply(cluster_format=3)
-    result = run(*RUN, "--", "server")
-    assert (result.status, "upgrade every BBS member" in result.err) == (4, True)
 
 
 def test_config_set_reports_a_missing_flag_without_a_call(cluster, run):

@@ -166,41 +166,29 @@ def test_plan_in_json_prints_one_object_per_document(storing: FakeCluster, run: 
     assert [json.loads(line)["kind"] for line in lines] == ["task", "lrp"]
 
 
-def test_other_commands_suggest_apply_for_an_unsupported_document(
-    storing: FakeCluster, run: Run
-) -> None:
-    (name,) = files(NIGHTLY)
-    assert "diegod apply 0.yaml" in run("lrp", "apply", name).err
-    assert "diegod apply 0.yaml" in run("task", "submit", name).err
-
-
 THREE = [DB.replace("db", name) for name in "abc"]
 SILENT = DomainError(Reason.UNAVAILABLE, "no leader")
 
 
-@pytest.mark.parametrize("command", [["apply"], ["lrp", "apply"]])
 def test_apply_waits_for_a_busy_cluster_unless_the_user_sets_a_timeout(
-    storing: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch, command: list[str]
+    storing: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(session, "TIMEOUT_S", 0.1)  # the flag below then counts as the default
     storing.calls["LrpService/Desire"] = lambda request: DesireLrpReply(
         desired_lrp=DesiredLrp(process_guid=request.definition.process_guid)
     )
     storing.watched = [0.4, WatchReply(rows_end=True)]
-    waited = run(*command, "--timeout-s", "0.1", *files(*THREE))
+    waited = run("apply", "--request-timeout", "0.1s", *files(*THREE))
     assert waited.status == 0, waited.err
-    hurried = run(*command, "--timeout-s", "0.2", *files(*THREE))
+    hurried = run("apply", "--request-timeout", "0.2s", *files(*THREE))
     assert hurried.status == 5
     assert "all 3 LRPs: stored; only the wait failed" in hurried.err
 
 
-@pytest.mark.parametrize("command", [["apply"], ["lrp", "apply"]])
-def test_a_lost_cluster_is_reported_with_what_was_stored(
-    storing: FakeCluster, run: Run, command: list[str]
-) -> None:
+def test_a_lost_cluster_is_reported_with_what_was_stored(storing: FakeCluster, run: Run) -> None:
     answers = iter([DesireLrpReply(), DesireLrpReply(), SILENT])
     storing.calls["LrpService/Desire"] = lambda _: next(answers)
-    result = run(*command, *files(*THREE))
+    result = run("apply", *files(*THREE))
     assert result.status == 5
     assert "2 of 3 documents were applied before lrp c failed" in result.err
 

@@ -3,7 +3,7 @@ version: 2
 definition_revision: 10
 at: "2026-11-22T11:50:00Z"
 by: user/alice
-cause: "diegod lrp apply"
+cause: "diegod apply"
 outcome: FAILED
 reason: "web/0 crashed 3 times"
 copy_of: 0

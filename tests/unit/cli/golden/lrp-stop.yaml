@@ -49,7 +49,7 @@ created_at: "2026-11-22T10:00:00Z"
 provenance:
   revision: 11
   by: user/alice
-  cause: "diegod lrp apply"
+  cause: "diegod apply"
   request_id: r11
 definition:
   process_guid: web

@@ -122,10 +122,9 @@ def test_apply_sends_the_expected_revision(empty: FakeCluster, run: Run) -> None
     with open("web.yaml", "w") as file:
         file.write(SPEC)
     empty.calls["LrpService/Get"] = GetLrpReply(desired_lrp=an_lrp_row())
-    assert run("lrp", "apply", "--detach", "web.yaml").status == 0
-    assert run("lrp", "apply", "--detach", "--at", "7", "web.yaml").status == 0
+    assert run("apply", "--detach", "web.yaml").status == 0
     revisions = [request.expected_revision for request in empty.asked("LrpService/Desire")]
-    assert revisions == [11, 7]
+    assert revisions == [11]
 
 
 def test_apply_of_an_unchanged_definition_reports_no_change(empty: FakeCluster, run: Run) -> None:
@@ -133,13 +132,13 @@ def test_apply_of_an_unchanged_definition_reports_no_change(empty: FakeCluster, 
         file.write(SPEC)
     row = an_lrp_row(instances=1)
     empty.calls["LrpService/Desire"] = DesireLrpReply(desired_lrp=row, already_there=True)
-    assert run("lrp", "apply", "--detach", "web.yaml").err == "web: no change\n"
+    assert run("apply", "--detach", "web.yaml").err == "web: no change\n"
 
 
 def test_apply_of_an_invalid_file_stores_nothing(empty: FakeCluster, run: Run) -> None:
     with open("web.yaml", "w") as file:
         file.write(SPEC + "cpu_weight: 0\nmemroy_mb: 1\n---\nkind: task\n")
-    result = run("lrp", "apply", "web.yaml")
+    result = run("apply", "web.yaml")
     assert (result.status, empty.requests) == (2, [])
     assert result.err.splitlines() == [
         "web.yaml:5 cpu_weight: 0 is not within 1–100",
@@ -147,13 +146,12 @@ def test_apply_of_an_invalid_file_stores_nothing(empty: FakeCluster, run: Run) -
         "web.yaml:8 task_guid: is required",
         "web.yaml:8 rootfs: is required: docker://IMAGE, preloaded:NAME, dir:/PATH",
         "web.yaml:8 action: is required: set action.run to the command to run",
-        "web.yaml:8 kind: task is not supported by this command. Use diegod apply web.yaml",
         "diegod: nothing was stored",
     ]
 
 
 def test_apply_reports_a_missing_file(empty: FakeCluster, run: Run) -> None:
-    result = run("lrp", "apply", "nothing.yaml")
+    result = run("apply", "nothing.yaml")
     assert (result.status, result.err) == (
         1,
         "diegod: nothing.yaml: no such file or directory\n",
@@ -164,7 +162,7 @@ def test_the_yaml_output_of_show_can_be_applied(empty: FakeCluster, run: Run) ->
     empty.calls["LrpService/Get"] = the_lrp()
     with open("web.yaml", "wb") as file:
         file.write(run("lrp", "show", "-o", "yaml", "web").out)
-    assert run("lrp", "apply", "--detach", "web.yaml").status == 0
+    assert run("apply", "--detach", "web.yaml").status == 0
     stored = empty.asked("LrpService/Desire")[0].definition
     assert stored == the_lrp().desired_lrp.definition
 
@@ -192,7 +190,7 @@ def a_log(text: bytes) -> list[ReadLogsReply]:
 def test_logs_of_one_instance_are_printed_verbatim(empty: FakeCluster, run: Run) -> None:
     empty.calls["LrpService/Get"] = the_lrp()
     empty.streams = {"LogService/Read": a_log(b"raw\xffno newline")}
-    result = run("lrp", "logs", "web/2", "--tail", "5")
+    result = run("logs", "web/2", "--tail", "5")
     assert result.out == b"raw\xffno newline"
     (request,) = empty.asked("LogService/Read")
     assert (request.instance_guid, request.tail_lines, request.follow) == ("i2", 5, False)
@@ -205,7 +203,7 @@ def test_logs_of_several_instances_prefix_each_line_with_its_instance(
     empty.streams = {
         "LogService/Read": lambda request: a_log(f"{request.instance_guid}\nx".encode())
     }
-    lines = run("lrp", "logs", "web").text.splitlines()
+    lines = run("logs", "lrp:web").text.splitlines()
     assert sorted(lines) == [
         "web/0  i0", "web/0  x", "web/1  i1", "web/1  x", "web/2  i2", "web/2  x",
     ]  # fmt: skip
@@ -223,7 +221,7 @@ def test_an_unavailable_log_does_not_hide_the_logs_of_other_instances(
     empty.streams = {
         "LogService/Read": lambda request: refusals.get(request.instance_guid, a_log(b"hello"))
     }
-    result = run("lrp", "logs", "web")
+    result = run("logs", "lrp:web")
     assert (result.status, result.text) == (5, "web/2  hello\n")
     assert result.err == (
         "web/1: it ran on cell cell-9, which is missing\n"
@@ -252,13 +250,13 @@ def test_a_search_reports_missing_logs_and_falls_back_to_stories(empty, run, lis
         "LogService/List": [listed, ListLogsReply(cell_id="cell-1")],
         "LogService/Read": lambda request: a_log(request.instance_guid.encode()),
     }
-    result = run("lrp", "logs", "web/0", "--grep", ".")
+    result = run("logs", "web/0", "--grep", ".")
     assert (result.status, result.text.split()) == (0, lines)
     assert notice in result.err if notice else not result.err
 
 
 def test_logs_of_an_unknown_instance_exits_with_3(empty: FakeCluster, run: Run) -> None:
     empty.calls["LrpService/Get"] = the_lrp()
-    result = run("lrp", "logs", "web/9")
+    result = run("logs", "web/9")
     assert result.status == 3
     assert result.err == "diegod: no instance found for web/9. See diegod lrp ps web\n"

@@ -1,4 +1,4 @@
-"""The requests and output of `diegod lrp plan|update|restart|stop|…|history|retire|wait`."""
+"""The requests and output of `diegod plan` and `diegod lrp update|restart|…|history|retire`."""
 
 import json
 
@@ -64,14 +64,14 @@ def a_file(text: str) -> str:
 
 
 def test_plan_lists_fields_instances_and_the_apply_command(web: FakeCluster, run: Run) -> None:
-    result = run("lrp", "plan", a_file(SPEC + "memory_mb: 256\n"))
+    result = run("plan", a_file(SPEC + "memory_mb: 256\n"))
     assert result.status == 0
     lines = result.text.splitlines()
     assert lines[0] == "web: update, version 3: 1 instance replaced"
     assert "  memory_mb: 128 → 256" in lines
     assert "  ports[0].name: http → (none)" in lines
     assert "  web/0  replaced, new instance starts first  (RUNNING on cell-1)" in lines
-    assert result.err == "\nTo apply this plan, run: diegod lrp apply web.yaml --at 11\n"
+    assert result.err == "\nTo apply this plan, run: diegod apply web.yaml\n"
     assert web.asked("LrpService/Desire") == []
 
 
@@ -84,32 +84,26 @@ def test_exit_code_is_10_when_something_would_change(
             file.write(run("lrp", "show", "-o", "yaml", "web").out)
     else:
         a_file(SPEC + extra)
-    assert run("lrp", "plan", "--exit-code", "web.yaml").status == status
-    assert run("lrp", "plan", "web.yaml").status == 0
+    assert run("plan", "--exit-code", "web.yaml").status == status
+    assert run("plan", "web.yaml").status == 0
 
 
 def test_plan_of_the_output_of_show_reports_no_change(web: FakeCluster, run: Run) -> None:
     with open("web.yaml", "wb") as file:
         file.write(run("lrp", "show", "-o", "yaml", "web").out)
-    result = run("lrp", "plan", "web.yaml")
+    result = run("plan", "web.yaml")
     assert (result.text, result.err) == ("web: no change\n", "")
 
 
-def test_plan_of_a_new_lrp_suggests_applying_at_revision_0(web: FakeCluster, run: Run) -> None:
+def test_plan_of_a_new_lrp_suggests_applying_it(web: FakeCluster, run: Run) -> None:
     web.calls["LrpService/Get"] = NOT_FOUND
-    result = run("lrp", "plan", a_file(SPEC))
+    result = run("plan", a_file(SPEC))
     assert result.text.startswith("web: create, version 1: 1 instance created\n")
-    assert result.err.endswith("diegod lrp apply web.yaml --at 0\n")
-
-
-def test_apply_at_revision_0_is_rejected_if_the_lrp_exists(web: FakeCluster, run: Run) -> None:
-    result = run("lrp", "apply", "--detach", "--at", "0", a_file(SPEC))
-    assert (result.status, web.asked("LrpService/Desire")) == (4, [])
-    assert "web already exists at revision 11, but --at 0 requires a new LRP" in result.err
+    assert result.err.endswith("diegod apply web.yaml\n")
 
 
 def test_plan_in_json_has_the_action_changes_and_instances(web: FakeCluster, run: Run) -> None:
-    plan = json.loads(run("lrp", "plan", "-o", "json", a_file(SPEC + "memory_mb: 256\n")).text)
+    plan = json.loads(run("plan", "-o", "json", a_file(SPEC + "memory_mb: 256\n")).text)
     assert (plan["kind"], plan["name"], plan["action"]) == ("lrp", "web", "update")
     assert (plan["revision"], plan["version"]) == (11, 3)
     assert {"path": "memory_mb", "old": "128", "new": "256"} in plan["changes"]
@@ -119,7 +113,7 @@ def test_plan_in_json_has_the_action_changes_and_instances(web: FakeCluster, run
 
 def test_a_plan_that_would_be_rejected_exits_with_4(web: FakeCluster, run: Run) -> None:
     web.calls["ClusterService/GetBbsStatus"] = GetBbsStatusReply(cluster_format=4)
-    result = run("lrp", "plan", a_file(SPEC + "domain: shop\nname: www\n"))
+    result = run("plan", a_file(SPEC + "domain: shop\nname: www\n"))
     assert (result.status, result.text) == (4, "")
     assert "an LRP cannot change its domain" in result.err
 
@@ -257,18 +251,6 @@ def test_retire_requires_an_index(web: FakeCluster, run: Run) -> None:
     )
 
 
-def test_wait_for_gone_succeeds_if_the_lrp_does_not_exist(web: FakeCluster, run: Run) -> None:
-    web.calls["LrpService/Get"] = NOT_FOUND
-    assert run("lrp", "wait", "web", "--for", "gone").status == 0
-
-
-def test_wait_succeeds_for_a_healthy_lrp_and_rejects_an_unknown_condition(
-    web: FakeCluster, run: Run
-) -> None:
-    assert run("lrp", "wait", "web").status == 0
-    assert run("lrp", "wait", "web", "--for", "happy").status == 2
-
-
 def test_history_marks_a_version_that_is_a_copy_of_an_earlier_one(
     web: FakeCluster, run: Run
 ) -> None:
@@ -298,7 +280,7 @@ def test_apply_reports_each_lrp_that_fails(web: FakeCluster, run: Run) -> None:
     crashed = an_instance(0, state=ActualLrp.CRASHED, crash_count=3, crash_reason="exit 1")
     web.watched = [up(crashed)]
     a_file(SPEC + "---\n" + SPEC.replace("web\n", "api\n", 1))
-    result = run("lrp", "apply", "web.yaml")
+    result = run("apply", "web.yaml")
     assert result.status == 1
     *_, one, two, last = result.err.splitlines()
     assert one == two == "web/0 crashed 3 times, restarting in 30 s: exit 1"

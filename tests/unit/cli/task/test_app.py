@@ -1,8 +1,6 @@
 """The `diegod task …` commands other than `run`: files, waiting, cancelling and output."""
 
-import io
 import re
-import sys
 from collections.abc import AsyncIterator
 
 import pytest
@@ -26,10 +24,6 @@ from tests.unit.cli.conftest import Run
 from tests.unit.cli.no_grants import answer_grant_check
 from tests.unit.cli.records import a_task, shown
 from tests.unit.client.fake_cluster import FakeCluster
-
-SPEC = (
-    "kind: task\ntask_guid: {}\nrootfs: preloaded:busybox\naction: {{run: {{path: /bin/true}}}}\n"
-)
 
 
 def stored(request: DesireTaskRequest) -> DesireTaskReply:
@@ -73,58 +67,6 @@ def storing(cluster: FakeCluster, bulk: Bulk) -> FakeCluster:
     return cluster
 
 
-def a_file(*guids: str) -> str:
-    with open("tasks.yaml", "w") as file:
-        file.write("---\n".join(SPEC.format(guid) for guid in guids))
-    return "tasks.yaml"
-
-
-def test_submit_stores_every_document_in_order(storing: FakeCluster, run: Run) -> None:
-    result = run("task", "submit", a_file("a", "again", "c"))
-    assert (result.status, result.out) == (0, b"a\nagain\nc\n")
-    assert result.err.splitlines() == [
-        "task a is stored (PENDING)",
-        "task again already exists (PENDING)",
-        "task c is stored (PENDING)",
-    ]
-
-
-def test_submit_continues_after_a_rejection_and_exits_with_4(
-    storing: FakeCluster, run: Run
-) -> None:
-    result = run("task", "submit", a_file("a", "taken", "c"))
-    assert (result.status, result.out) == (4, b"a\nc\n")
-    assert "diegod: task taken: taken exists with another definition" in result.err
-    assert result.err.endswith("diegod: 1 of 3 tasks were rejected\n")
-
-
-@pytest.mark.integration
-def test_submit_sends_many_tasks_in_one_stream_and_reports_them_in_order(
-    storing: FakeCluster, bulk: Bulk, run: Run
-) -> None:
-    guids = [f"t{number}" for number in range(600)]
-    assert run("task", "submit", a_file(*guids)).text.split() == guids
-    assert [each.definition.task_guid for each in bulk.requests] == guids
-    assert len({each.request_id for each in bulk.requests}) == len(guids)
-
-
-def test_submit_reads_standard_input(
-    storing: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(SPEC.format("a").encode())))
-    assert run("task", "submit", "-").out == b"a\n"
-
-
-def test_submit_sends_nothing_if_any_document_is_invalid(
-    storing: FakeCluster, bulk: Bulk, run: Run
-) -> None:
-    with open("tasks.yaml", "w") as file:
-        file.write(SPEC.format("a b") + "---\n" + SPEC.format("ok"))
-    result = run("task", "submit", "tasks.yaml")
-    assert (result.status, bulk.requests) == (2, [])
-    assert result.err.startswith('tasks.yaml:2 task_guid: "a b" may contain only')
-
-
 def an_end(guid: str, failed: bool) -> WatchReply:
     task = a_task(guid, failed=failed, exit_status=int(failed))
     return WatchReply(rows=[Change(task=task)], rows_end=True)
@@ -138,11 +80,6 @@ def test_wait_reports_the_exit_status_of_the_task(
     result = run("task", "wait", "nightly-report")
     assert result.status == status
     assert f"exit status {status}" in result.text
-
-
-def test_submit_with_wait_exits_with_1_if_a_task_fails(storing: FakeCluster, run: Run) -> None:
-    storing.watched = [an_end("a", failed=True)]
-    assert run("task", "submit", "--wait", a_file("a")).status == 1
 
 
 def test_cancel_by_domain_cancels_only_unfinished_tasks(storing: FakeCluster, run: Run) -> None:
@@ -299,7 +236,7 @@ def test_the_domain_of_the_environment_is_the_default(
 def test_logs_are_written_as_raw_bytes(storing: FakeCluster, run: Run) -> None:
     chunks = [LogChunk(data=b"a\xff"), LogChunk(data=b"e", stream=LogChunk.STDERR)]
     storing.streams = {"LogService/Read": [ReadLogsReply(chunks=chunks)]}
-    result = run("task", "logs", "nightly-report", "-f", "--tail", "3")
+    result = run("logs", "task:nightly-report", "-f", "--tail", "3")
     assert (result.out, result.err) == (b"a\xff", "e")
     (request,) = storing.asked("LogService/Read")
     assert (request.follow, request.tail_lines) == (True, 3)

@@ -67,7 +67,7 @@ def running(cluster: FakeCluster) -> FakeCluster:
 def test_run_passes_through_the_exact_output_and_the_exit_status(
     running: FakeCluster, run: Run
 ) -> None:
-    result = run("task", "run", "--guid", "t", "sh", "-c", "exit 3")
+    result = run("task", "run", "--name", "t", "sh", "-c", "exit 3")
     assert (result.status, result.out, result.err) == (3, b"out\xff\nno end", "err")
     (log,) = running.asked("LogService/Read")
     assert (log.task_guid, log.follow) == ("t", True)
@@ -77,7 +77,7 @@ def test_run_passes_through_the_exact_output_and_the_exit_status(
 def test_options_after_the_command_are_passed_to_it(
     dashes: list[str], running: FakeCluster, run: Run
 ) -> None:
-    assert run("task", "run", "--guid", "t", *dashes, "sh", "-c", "echo -m", "-q").status == 3
+    assert run("task", "run", "--name", "t", *dashes, "sh", "-c", "echo -m", "-q").status == 3
     (request,) = running.asked("TaskService/Desire")
     assert request.definition.action.run.path == "sh"
     assert list(request.definition.action.run.args) == ["-c", "echo -m", "-q"]
@@ -92,7 +92,7 @@ def test_flags_become_the_definition(
         file.write("# comment\nA=file\nB=x=y\nC=a$NOBODY\n")
     told = run(
         "task", "run", "-e", "A=flag", "-e", "PASSED", "--env-file", "env", "-m", "1g",
-        "--timeout-s", "1.5", "-d", "shop", "--rootfs", "dir:/srv", "true",
+        "--timeout", "1.5s", "-d", "shop", "--rootfs", "dir:/srv", "true",
     )  # fmt: skip
     assert "env:4 $NOBODY is not set, so an empty string is used" in told.err
     definition = running.asked("TaskService/Desire")[0].definition
@@ -111,7 +111,7 @@ def test_the_output_of_a_short_lived_task_is_complete(running: FakeCluster, run:
 
 def test_rm_deletes_the_record_regardless_of_the_outcome(running: FakeCluster, run: Run) -> None:
     running.watched = [BEGINNING, ended(failed=True, failure=Task.TIMED_OUT)]
-    assert run("task", "run", "--rm", "--guid", "t", "true").status == 124
+    assert run("task", "run", "--rm", "--name", "t", "true").status == 124
     assert [request.task_guid for request in running.asked("TaskService/Delete")] == ["t"]
 
 
@@ -141,7 +141,7 @@ def test_the_reason_for_a_long_wait_is_printed(
     monkeypatch.setattr(task_follower, "_PLACEMENT_NOTE_S", 0.02)
     refused = a_change(Task.PENDING, placement_error="2 short of memory")
     running.watched = [BEGINNING, refused, 0.1, ended(exit_status_known=True)]
-    result = run("task", "run", "--guid", "t", "true")
+    result = run("task", "run", "--name", "t", "true")
     assert result.err.startswith("task t is pending: 2 short of memory. See diegod cell ls\n")
 
 
@@ -158,7 +158,7 @@ def interrupt() -> None:
 def test_the_first_ctrl_c_cancels_the_task_and_waits_for_it(running: FakeCluster, run: Run) -> None:
     cancelled = ended(failed=True, failure_reason="task was cancelled")
     running.watched = [BEGINNING, RUNNING, interrupt, 0.05, cancelled]
-    result = run("task", "run", "--guid", "t", "true")
+    result = run("task", "run", "--name", "t", "true")
     assert result.status == 130
     assert len(running.asked("TaskService/Cancel")) == 1
     assert "cancelling task t; press Ctrl-C again to detach" in result.err
@@ -169,7 +169,7 @@ def test_sigterm_from_timeout_cancels_the_task_like_ctrl_c(running: FakeCluster,
     cancelled = ended(failed=True, failure_reason="task was cancelled")
     terminate = partial(os.kill, os.getpid(), signal.SIGTERM)
     running.watched = [BEGINNING, RUNNING, terminate, 0.01, terminate, 0.05, cancelled]
-    result = run("task", "run", "--guid", "t", "true")
+    result = run("task", "run", "--name", "t", "true")
     assert result.status == 143
     assert "detached from task" not in result.err
     assert len(running.asked("TaskService/Cancel")) == 1
@@ -181,7 +181,7 @@ def test_the_second_ctrl_c_detaches_from_the_task(
     monkeypatch.setattr(attached, "_SAME_SIGNAL_S", 0.01)
     running.watched = [BEGINNING, RUNNING, interrupt, 0.05, interrupt, 60.0]
     running.streams = {"LogService/Read": [60.0]}
-    result = run("task", "run", "--rm", "--guid", "t", "true")
+    result = run("task", "run", "--rm", "--name", "t", "true")
     assert result.status == 130
     assert "detached from task t. See diegod task show t" in result.err
     assert running.asked("TaskService/Delete") == []
@@ -250,7 +250,7 @@ def test_the_task_outcome_determines_the_exit_status_and_message(
 
 @pytest.mark.parametrize(
     "arguments",
-    [["--nope"], [], ["-m", "much", "true"], ["--guid", "a b", "true"], ["-e", "UNSET_X", "true"]],
+    [["--nope"], [], ["-m", "much", "true"], ["--name", "a b", "true"], ["-e", "UNSET_X", "true"]],
 )
 def test_a_failure_of_run_itself_exits_with_125(
     arguments: list[str], running: FakeCluster, run: Run
@@ -269,10 +269,10 @@ def test_a_rejection_exits_with_125_or_with_4_if_detached(cluster: FakeCluster, 
     refusal = DomainError(Reason.RESOURCE_EXISTS, "task t exists with another definition")
     cluster.calls = {"TaskService/Desire": refusal}
     cluster.streams = {"TaskService/DesireBulk": refusing}
-    result = run("task", "run", "--guid", "t", "true")
+    result = run("task", "run", "--name", "t", "true")
     assert result.status == 125
     assert result.err == "diegod: task t exists with another definition\n"
-    assert run("task", "run", "--detach", "--guid", "t", "true").status == 4
+    assert run("task", "run", "--detach", "--name", "t", "true").status == 4
 
 
 def test_flags_set_the_cell_result_file_and_callback(cluster: FakeCluster, run: Run) -> None:
@@ -280,7 +280,7 @@ def test_flags_set_the_cell_result_file_and_callback(cluster: FakeCluster, run: 
     cluster.watched = [BEGINNING, ended(exit_status_known=True)]
     cluster.streams = {"LogService/Read": []}
     flags = ["--on", "cell-2", "--result-file", "/tmp/r", "--callback", "https://ci.example.com/"]
-    assert run("task", "run", *flags, "--guid", "t", "true").status == 0
+    assert run("task", "run", *flags, "--name", "t", "true").status == 0
     definition = cluster.asked("TaskService/Desire")[0].definition
     assert definition.placement.cell_id == "cell-2"
     assert definition.result_file == "/tmp/r"

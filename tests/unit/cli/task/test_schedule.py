@@ -212,7 +212,7 @@ def test_retry_flags_override_the_file(scheduling: FakeCluster, run: Run) -> Non
     for flags, retries, backoff_ms in (
         ([], 2, 5000),
         (["--retries", "3"], 3, 5000),
-        (["--retries", "3", "--retry-backoff-ms", "0"], 3, 0),
+        (["--retries", "3", "--retry-backoff", "0"], 3, 0),
         (["--retries", "0"], 0, 0),
     ):
         scheduling.requests.clear()
@@ -227,13 +227,21 @@ def test_invalid_retries_are_reported_with_the_other_errors(
 ) -> None:
     a_file(TASK)
     define = ["task", "schedule", "nightly", "nightly.yaml"]
-    result = run(*define, "--retries", "11", "--retry-backoff-ms", "99999999", "--cron", "never")
+    result = run(*define, "--retries", "11", "--retry-backoff", "99999999ms", "--cron", "never")
     assert (result.status, scheduling.requests) == (2, [])
     assert [line.partition(":")[0] for line in result.err.splitlines()] == [
         *("cron", "retries", "retry_backoff_ms", "diegod"),
     ]
     # A value that overflows its field gives an ordinary validation error.
-    huge = [*define, "--cron", "@daily", "--retries", str(10**20), "--retry-backoff-ms", "9" * 20]
+    huge = [
+        *define,
+        "--cron",
+        "@daily",
+        "--retries",
+        str(10**20),
+        "--retry-backoff",
+        "9" * 12 + "d",
+    ]
     assert len(run(*huge).err.splitlines()) == 3
     assert run(*define, "--max-running", "9" * 20).status == 0
 

@@ -118,7 +118,7 @@ def test_an_unknown_guid_gives_a_one_line_error(
             ["lrp", "run", "web", "-m", "1x", "x"],
             '-m: "1x" is not a valid size. Use a value such as 256 (MB) or 1g',
         ),
-        (["lrp", "logs", "web/x"], '"web/x" is neither NAME nor NAME/INDEX'),
+        (["logs", "web/x"], '"web/x" is neither NAME nor NAME/INDEX'),
         (
             ["events", "--kind", "tasks"],
             '--kind: "tasks" is not one of task, desired_lrp, actual_lrp, cell, domain, lock, '
