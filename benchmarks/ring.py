@@ -14,7 +14,6 @@ from benchmarks.dev import running_dev
 from benchmarks.report import figure
 from benchmarks.specs import a_task
 from diegod.client import Client
-from diegod.v1.definition_pb2 import TaskDefinition
 
 _COUNT = 2_000
 
@@ -41,8 +40,7 @@ async def run() -> list[str]:
         async with dev.client() as client:
             await _completed(client, "warm", 20)
             lines = await _measured(pids, "tasks", _completed(client, "task", _COUNT))
-            if "array" in TaskDefinition.DESCRIPTOR.fields_by_name:  # added in release 0.3
-                lines += await _measured(pids, "array elements", _array_completed(client))
+            lines += await _measured(pids, "array elements", _array_completed(client))
     return lines
 
 

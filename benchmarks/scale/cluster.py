@@ -15,7 +15,6 @@ from benchmarks.cluster import cluster
 from benchmarks.specs import an_lrp
 from diegod.client.domains import Domains
 from diegod.client.lrps import Lrps
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.world import RandomIds
 
 _PROJECT = Path(__file__).parents[2]
@@ -105,8 +104,6 @@ async def scale_cluster(shape, root):
         stack.enter_context(patch.dict(os.environ, DIEGOD_BBS__LEASE_TTL_S=str(shape.lease_ttl_s)))
         bench = await stack.enter_async_context(cluster(shape.members, 0, "exec", root))
         scale, domains = ScaleCluster(bench, shape), Domains(bench.client, RandomIds(), 60)
-        while (await bench.dev.status()).cluster_format < FORMAT_4:
-            await asyncio.sleep(0.1)
         for number in range(shape.domains) if shape.domains > 1 else ():
             await domains.isolate(f"team-{number}")
         log = stack.enter_context((root / "agents.log").open("w"))

@@ -58,7 +58,7 @@ def rules(session: Session) -> None:
     print(alerts.rules(), end="")
 
 
-@verb(app, "dashboard", aliases=["board"])
+@verb(app, "dashboard")
 def dashboard(session: Session) -> None:
     """Print a monitoring dashboard to import into Grafana.
 

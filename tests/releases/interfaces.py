@@ -6,7 +6,6 @@ This module also runs with the code of each release, so it uses only what all of
 import inspect
 import json
 import pkgutil
-import sys
 from dataclasses import fields, is_dataclass
 from enum import EnumType
 from importlib import import_module
@@ -18,7 +17,6 @@ from typer import Context
 from typer.main import get_command
 
 PACKAGES = ("client", "contracts", "plugins", "testing", "backends", "sdk")
-_FORMER_OPTIONS = "diegod.cli.terminal.arguments"
 
 
 def current():
@@ -45,17 +43,14 @@ def incompatibilities(released, now):
 def _commands():
     cli = import_module("diegod.cli.app")
     root = Context(get_command(cli.app), info_name="diegod")
-    return command_tree(root, "diegod", hidden=cli._MODULES)
+    return command_tree(root, "diegod")
 
 
 def _flags(option):
-    """Return an option's names, oldest first. Since 0.4, the parser translates former ones."""
-    names = [*sorted(option.opts, key=len, reverse=True), *option.secondary_opts]
-    former = getattr(sys.modules.get(_FORMER_OPTIONS), "FORMER_OPTIONS", {})
-    return [*(old for old, (new, _) in former.items() if {*new} & {*names}), *names]
+    return [*sorted(option.opts, key=len, reverse=True), *option.secondary_opts]
 
 
-def command_tree(context, path, hidden=()):
+def command_tree(context, path):
     command = context.command
     options = [each for each in command.params if each.param_type_name == "option"]
     flags = [
@@ -68,7 +63,7 @@ def command_tree(context, path, hidden=()):
     required += [f"argument {number + 1}" for number in range(len(arguments))]
     yield path, {"ordered": [], "named": sorted(flags), "required": required}
     if hasattr(command, "list_commands"):
-        for name in {*command.list_commands(context), *hidden}:
+        for name in command.list_commands(context):
             inner = Context(command.get_command(context, name), context, name)
             yield from command_tree(inner, f"{path} {name}")
 

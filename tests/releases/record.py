@@ -26,6 +26,8 @@ def main():
         command = [sys.executable, RELEASES / "interfaces.py"]
         listed = subprocess.check_output(command, env=os.environ | {"PYTHONPATH": source})
     file = RELEASES / f"format-{options.format}" / FILE_NAME
+    for earlier in RELEASES.glob(f"format-*/{FILE_NAME}"):  # only the previous release counts
+        earlier.unlink()
     file.parent.mkdir(exist_ok=True)
     file.write_bytes(gzip.compress(listed, mtime=0))
 

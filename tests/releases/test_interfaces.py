@@ -1,4 +1,4 @@
-"""Every released command, flag, Python name and gRPC field still accepts its released uses."""
+"""The commands, flags, Python names and gRPC fields of the previous release still work."""
 
 import gzip
 import json
@@ -17,9 +17,9 @@ def current():
     return interfaces.current()
 
 
-@pytest.mark.parametrize("release", sorted(each.name for each in RELEASES.glob("format-*")))
-def test_the_released_interfaces_remain(release, current):
-    released = json.loads(gzip.decompress((RELEASES / release / FILE_NAME).read_bytes()))
+def test_the_released_interfaces_remain(current):
+    [recording] = RELEASES.glob(f"format-*/{FILE_NAME}")
+    released = json.loads(gzip.decompress(recording.read_bytes()))
     assert "--env VALUE" in released["diegod task run"]["named"]
     assert "diegod.client.Client.tasks.run" in released
     assert list(incompatibilities(released, current)) == []

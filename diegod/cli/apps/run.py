@@ -8,7 +8,7 @@ import typer
 from diegod.cli.apps.group import AppArgument, CommandAfterDashes, app
 from diegod.cli.container_access.exec_flags import ExecFlags
 from diegod.cli.definition.flags import memory_of
-from diegod.cli.task.submit import desired
+from diegod.cli.task.submit import submit_task
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.tty_flags import InteractiveOption, NoTtyOption, TtyOption, wants_terminal
 from diegod.cli.terminal.verbs import verb
@@ -93,7 +93,7 @@ async def run(
     task.terminal = not flags.detach and wants_terminal(no_tty=flags.no_tty)
     admitted(task)
     if flags.detach:
-        return await desired(session, [task], wait=False, cause=_CAUSE)
+        return await submit_task(session, task, cause=_CAUSE)
     from diegod.cli.definition.attached import run_attached
 
     return await run_attached(session, task, remove=flags.remove, cause=_CAUSE)

@@ -22,7 +22,7 @@ async def deploy_and_print(
         return FAILED
     if options.dry_run:
         words = (each for each in session.invocation.arguments if each != "--dry-run")
-        print_plans(session, result.plans, shlex.join(["diegod", *words]), can_name_revision=False)
+        print_plans(session, result.plans, shlex.join(["diegod", *words]))
     else:
         print_changed(session, [*result.lrps])
     return DONE

@@ -13,7 +13,7 @@ from diegod.cli.compose.execute import ServiceArgument
 from diegod.cli.compose.group import LongProjectFlags, app
 from diegod.cli.compose.up import NoDepsOption, StrictOption
 from diegod.cli.container_access.exec_flags import ExecFlags
-from diegod.cli.task.submit import desired
+from diegod.cli.task.submit import submit_task
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.tty_flags import InteractiveOption, NoTtyOption, TtyOption, wants_terminal
@@ -117,7 +117,7 @@ async def run(
             session, model.name, healthy_dependencies(own.services[0]), 0, model.options.command
         )
     if flags.detach:
-        return await desired(session, [task], wait=False, cause=_COMMAND)
+        return await submit_task(session, task, cause=_COMMAND)
     from diegod.cli.definition.attached import run_attached
 
     return await run_attached(session, task, remove=flags.remove)

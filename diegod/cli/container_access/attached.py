@@ -11,7 +11,7 @@ import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
-from diegod.cli.terminal.errors import BROKEN_PIPE, REFUSED, CliError
+from diegod.cli.terminal.errors import BROKEN_PIPE
 from diegod.cli.terminal.keyboard import (
     begin_to_pass_on,
     raw_keys,
@@ -20,9 +20,7 @@ from diegod.cli.terminal.keyboard import (
 )
 from diegod.cli.terminal.signals import handle_signals
 from diegod.client import Client, RemoteProgram
-from diegod.models.definitions import features
 from diegod.models.hints.printable import one_line
-from diegod.v1.container_pb2 import ExecBeginning
 from diegod.v1.record_pb2 import ActualLrp, Task
 
 #: Signals to forward to the process. If it has a terminal, it gets the keystrokes instead.
@@ -47,9 +45,6 @@ async def run_attached(
     size = terminal_size() if tty else None
     variables = {"TERM": os.environ.get("TERM", "xterm")} if tty else {}
     variables.update(environment or {})
-    asked = ExecBeginning(user=user, working_dir=working_dir, detach=detach)
-    if needed := features.used_by_exec(asked):
-        await _check_cell(client, container.cell_id, needed)
     program = client.exec(
         container,
         argv,
@@ -72,18 +67,6 @@ async def run_attached(
     if program.end.failure:
         print(f"diegod: {one_line(program.end.failure)}", file=sys.stderr)
     return program.end.exit_status
-
-
-async def _check_cell(client: Client, cell_id: str, needed: Sequence[str]) -> None:
-    """Raise CliError if the cell lacks a needed feature.
-
-    A BBS of an earlier release does not check this, and such a cell would ignore the options.
-    """
-    for cell in (status.cell for status in await client.cells.list()):
-        if cell.cell_id == cell_id and (
-            why := features.missing_features_reason(cell.features, needed)
-        ):
-            raise CliError(f"cell {cell_id} {why}", REFUSED)
 
 
 async def _converse(program: RemoteProgram, interactive: bool) -> None:

@@ -20,8 +20,6 @@ from diegod.cli.terminal.render import print_json, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.deploy.forwarding.target import ForwardTarget, NoInstanceError
-from diegod.models.definitions import features
-from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import name_of
 
@@ -88,7 +86,6 @@ async def port_forward(
             ]
             try:
                 container = await forwarder.choose()
-                await _check_cell(client, container.cell_id)
                 problems = {pair.remote: await forwarder.check(pair.remote) for pair in pairs}
             except NoInstanceError as error:
                 raise CliError(str(error), NOT_FOUND) from None
@@ -110,18 +107,6 @@ async def _find_target(client: "Client", ref: str) -> ForwardTarget:
     assert subject.lrp is not None
     lrp = subject.lrp.desired_lrp
     return ForwardTarget(client, name_of(lrp), lrp.process_guid, subject.index)
-
-
-async def _check_cell(client: "Client", cell_id: str) -> None:
-    """Raise DomainError if the cell does not support port forwarding.
-
-    A member of an earlier release relays the request without checking the cell.
-    """
-    cell = (await client.cells.get(cell_id)).cell
-    if why := features.missing_features_reason(
-        features.cell_features(cell), [features.PORT_FORWARD]
-    ):
-        raise DomainError(Reason.UNIMPLEMENTED, f"cell {cell_id} {why}")
 
 
 def _announce(session: Session, listener: socket.socket, container: str, port: int) -> None:

@@ -22,14 +22,8 @@ ExitCodeOption = Annotated[
 ]
 
 
-def print_plans(
-    session: Session, plans: Sequence[Plan], apply: str, *, can_name_revision: bool = True
-) -> None:
-    """Print the plans.
-
-    `apply` is the command line that would apply them. For a single LRP, the suggested command also
-    names the revision that was planned against.
-    """
+def print_plans(session: Session, plans: Sequence[Plan], apply: str) -> None:
+    """Print the plans. `apply` is the command line that would apply them."""
     if session.output not in (Output.TABLE, Output.WIDE):
         print_rows(session, _VIEW, list(plans))
         return
@@ -39,8 +33,7 @@ def print_plans(
                 print(one_line(line) if not line.startswith("  ") else f"  {one_line(line)}")
     if any(plan.refusal for plan in plans) or not any(plan.changes_something for plan in plans):
         return
-    at = f" --at {plans[0].revision}" if can_name_revision and len(plans) == 1 else ""
-    session.say(f"\nTo apply this plan, run: {apply}{at}")
+    session.say(f"\nTo apply this plan, run: {apply}")
 
 
 def _form(plan: Plan) -> dict[str, Any]:

@@ -28,6 +28,6 @@ async def plan(
         diegod plan shop.yaml --exit-code
     """
     plans, obstacles = await plan_documents(session, read_documents(file))
-    print_plans(session, plans, f"{session.cli} apply {shlex.join(file)}", can_name_revision=False)
+    print_plans(session, plans, f"{session.cli} apply {shlex.join(file)}")
     refuse(plans, obstacles)
     return WOULD_CHANGE if exit_code and any(each.changes_something for each in plans) else 0

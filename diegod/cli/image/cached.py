@@ -143,7 +143,7 @@ def meant(ref: str, images: Iterable[CachedImage], imported: str = "") -> Sequen
 
 
 def names(image: CachedImage) -> Sequence[str]:
-    """Return all names of the image, the primary one first. An earlier release reports one."""
+    """Return all names of the image, the primary one first."""
     return list(dict.fromkeys(map(without_digest, filter(None, (image.image, *image.names)))))
 
 

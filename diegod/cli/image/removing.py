@@ -20,7 +20,6 @@ from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.definitions.image_reference import without_digest
-from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.quantities import amount
 from diegod.v1.disk_pb2 import DiskPart, PrunedDisk
@@ -82,15 +81,9 @@ async def prune(session: Session, cell: CellOption = "") -> int:
 async def _prune_stored(session: Session, client: "Client", cell: str) -> Sequence[PrunedDisk]:
     """Prune the unused builds on the cells.
 
-    A missing or older node is only a warning, because it deletes this data later anyway.
+    A missing node is only a warning, because it deletes this data later anyway.
     """
-    try:
-        pruned = await client.disks.prune([DiskPart.IMAGES], cell, cause="diegod image prune")
-    except DomainError as error:
-        if error.reason is not Reason.UNIMPLEMENTED:
-            raise
-        session.warn(f"unused builds remain: {error.message}")
-        return ()
+    pruned = await client.disks.prune([DiskPart.IMAGES], cell, cause="diegod image prune")
     for each in pruned:
         if each.error:
             session.warn(f"unused builds remain on cell {each.cell_id}: {one_line(each.error)}")

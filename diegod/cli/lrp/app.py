@@ -5,9 +5,8 @@
 from diegod.cli.lrp import apply
 from diegod.cli.lrp import queries
 from diegod.cli.lrp import scale
-from diegod.cli.lrp import logs
 from diegod.cli.lrp import rollout
 from diegod.cli.lrp import end
 from diegod.cli.lrp.group import app
 
-__all__ = ["app", "apply", "end", "logs", "queries", "rollout", "scale"]
+__all__ = ["app", "apply", "end", "queries", "rollout", "scale"]

@@ -1,13 +1,10 @@
-"""`diegod lrp run|apply|plan|update`: the commands that set an LRP's definition."""
+"""`diegod lrp run|update`: the commands that set an LRP's definition."""
 
-import shlex
 from typing import Annotated
 
 import typer
 
-from diegod.cli.definition.files import SpecFilesArgument
 from diegod.cli.definition.flags import DEFAULT_ROOTFS
-from diegod.cli.definition.plans import WOULD_CHANGE, ExitCodeOption, print_plans
 from diegod.cli.lrp.data_loss import confirm_data_loss
 from diegod.cli.lrp.group import DetachOption, NameArgument, app, wait_and_print
 from diegod.cli.lrp.lrp_flags import LrpFlags
@@ -19,15 +16,11 @@ from diegod.cli.terminal.help import NameThenOptions
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
 from diegod.deploy.checks.definitions import admitted
-from diegod.deploy.checks.grants import grant_obstacles, require_grants
+from diegod.deploy.checks.grants import require_grants
 from diegod.deploy.checks.replacement import lost_settings
 from diegod.deploy.checks.route_warnings import lost_options
-from diegod.deploy.checks.version_order import warn_of_version_order
 from diegod.deploy.documents.bindings import add_bindings
-from diegod.deploy.documents.files import read_lrps
-from diegod.deploy.documents.kinds import refuse
-from diegod.deploy.documents.lrp_plans import lrp_plan_of
-from diegod.deploy.documents.lrps import store, store_each
+from diegod.deploy.documents.lrps import store
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import find_lrp, stored_lrp
 from diegod.models.definitions.in_place import changed_in_place
@@ -37,15 +30,6 @@ from diegod.models.network.routes import route_name
 from diegod.models.network.traffic_rules import no_stable_instance
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp
-
-AtOption = Annotated[
-    int | None,
-    typer.Option(
-        "--at",
-        metavar="REVISION",
-        help="Apply only if the LRP is still at this revision. 0 means that it must not exist yet.",
-    ),
-]
 
 
 @verb(
@@ -109,52 +93,6 @@ async def run(
             if error.reason is Reason.FAILED and (hint := flags.workload.program.image_hint()):
                 raise DeployError(error.reason, f"{error.message}. {hint}", error.details) from None
             raise
-
-
-@verb(app, "apply", hidden=True)
-async def apply(
-    session: Session,
-    file: SpecFilesArgument,
-    at: AtOption = None,
-    detach: DetachOption = False,
-) -> None:
-    """Create or replace LRPs from spec files.
-
-    Replaces the whole definition, and waits until the new version is running. To change only some
-    fields, use `lrp update`. To change only the number of instances, use `lrp scale`. To preview
-    the changes, use `lrp plan`.
-
-    Examples:
-        # Save an LRP's spec file, and apply it after editing
-        diegod lrp show web -o yaml > web.yaml
-        diegod lrp apply web.yaml
-    """
-    definitions = read_lrps(file)
-    if at is not None and len(definitions) != 1:
-        raise CliError(f"--at requires exactly one LRP, but found {len(definitions)}", USAGE)
-    async with session.client() as client:
-        await require_grants(client, definitions, session.cli)
-        await warn_of_version_order(session, client, definitions)
-        await add_bindings(session, client, definitions)
-        stored = await store_each(session, client, definitions, at=at)
-        await wait_and_print(session, client, stored, detach=detach)
-
-
-@verb(app, "plan", hidden=True)
-async def plan(
-    session: Session,
-    file: SpecFilesArgument,
-    exit_code: ExitCodeOption = False,
-) -> int:
-    """Show what `lrp apply` would change (dry run)."""
-    definitions = read_lrps(file)
-    async with session.client() as client:
-        await add_bindings(session, client, definitions)
-        plans = [await lrp_plan_of(client, each) for each in definitions]
-        obstacles = await grant_obstacles(client, definitions, session.cli)
-    print_plans(session, plans, f"{session.cli} lrp apply {shlex.join(file)}")
-    refuse(plans, obstacles)
-    return WOULD_CHANGE if exit_code and any(each.changes_something for each in plans) else 0
 
 
 @verb(

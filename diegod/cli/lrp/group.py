@@ -1,7 +1,7 @@
 """The `diegod lrp` group, and the arguments and lookups that its subcommands share.
 
-The subcommands are in `apply.py` (definitions), `queries.py`, `logs.py`, `rollout.py` (versions)
-and `end.py` (rm).
+The subcommands are in `apply.py` (definitions), `queries.py`, `rollout.py` (versions) and
+`end.py` (rm).
 """
 
 from typing import TYPE_CHECKING, Annotated

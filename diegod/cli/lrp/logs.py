@@ -1,22 +1,18 @@
-"""`diegod lrp logs`: prints the logs of an LRP's instances."""
+"""Prints the logs of an LRP's instances, for `diegod logs`."""
 
 from contextlib import closing
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.lrp.group import app
 from diegod.cli.terminal.errors import NO_ANSWER, NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.log_flags import LogFlags, SearchFlags
 from diegod.cli.terminal.output import labelled, log_writers, unlabelled
 from diegod.cli.terminal.session import Session
-from diegod.cli.terminal.verbs import verb
 from diegod.deploy.logs.containers import FoundLogs, find_logs
 from diegod.deploy.logs.follower import LogFollower, LogWriter, read_log
 from diegod.deploy.logs.previous import previous_instances
 from diegod.deploy.logs.sources import lrp_source
-from diegod.deploy.lookup.refs import split_instance
-from diegod.deploy.lookup.workloads import find_lrp
 from diegod.deploy.texts import instance_ref, instances_in_order
 from diegod.v1.lrp_pb2 import GetLrpReply
 from diegod.v1.record_pb2 import ActualLrp
@@ -32,40 +28,6 @@ PreviousOption = Annotated[
         "update.",
     ),
 ]
-
-
-@verb(app, "logs", finds_names=True, hidden=True)
-async def logs(
-    session: Session,
-    ref: Annotated[
-        str,
-        typer.Argument(metavar="NAME[/INDEX]", help="LRP name, or one instance, such as web/0."),
-    ],
-    flags: LogFlags,
-    search: SearchFlags,
-    previous: PreviousOption = False,
-) -> None:
-    """Print the logs of an LRP or of one instance.
-
-    With several instances, each line starts with the instance's name. --follow continues across
-    restarts and updates until the LRP is removed.
-
-    Examples:
-        # Follow the logs of all instances
-        diegod lrp logs web -f
-
-        # Print the last 50 lines of one instance
-        diegod lrp logs web/0 --tail 50
-
-        # Find out why an instance crashed
-        diegod lrp logs web/0 --previous
-    """
-    check_flags(flags, previous=previous)
-    name, index = split_instance(ref)
-    async with session.client() as client:
-        await print_logs(
-            session, client, await find_lrp(client, name), index, flags, search, previous=previous
-        )
 
 
 def check_flags(flags: LogFlags, *, previous: bool) -> None:

@@ -1,4 +1,4 @@
-"""`diegod lrp restart|stop|start|pause|resume|promote|rollback|history|retire|wait`.
+"""`diegod lrp restart|stop|start|pause|resume|promote|rollback|history|retire`.
 
 These commands control an LRP's rolling updates and versions without editing its definition.
 """
@@ -23,13 +23,11 @@ from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.documents.lrps import store
 from diegod.deploy.lookup.refs import split_instance
-from diegod.deploy.lookup.workloads import caller_domain, find_lrp, or_none
+from diegod.deploy.lookup.workloads import find_lrp
 from diegod.deploy.lrp_control import control, roll, stop_lrp
 from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.lrps import (
-    wait_until_gone,
     wait_until_replaced,
-    wait_until_up,
     was_running,
 )
 from diegod.models.definitions.image_reference import registry_image, without_digest
@@ -42,8 +40,6 @@ from diegod.views.lrp_versions import diff_lines, version_view
 
 if TYPE_CHECKING:
     from diegod.client.lrps import Verb
-
-_HEALTHY, _GONE = "healthy", "gone"
 
 
 async def _roll(
@@ -207,35 +203,6 @@ async def retire(
         session.say(f"{instance_ref(row)} {what}")
         if not detach:
             await wait_until_replaced(session, client, desired, row)
-    print_changed(session, [desired])
-
-
-@verb(app, "wait", finds_names=True, hidden=True)
-async def wait(
-    session: Session,
-    name: RefArgument,
-    for_: Annotated[
-        str,
-        typer.Option(
-            "--for", metavar="STATE", help="State to wait for: healthy, or gone (removed)."
-        ),
-    ] = _HEALTHY,
-) -> None:
-    """Wait until an LRP is running, or until it is removed.
-
-    Exits with status 1 if instances crash repeatedly or the update fails, and with status 6 if an
-    instance cannot be placed on any cell.
-    """
-    if for_ not in (_HEALTHY, _GONE):
-        raise CliError(f'--for: "{for_}" is neither {_HEALTHY} nor {_GONE}', USAGE)
-    async with session.client() as client:
-        if for_ == _GONE:
-            found = await or_none(client.lrps.find(name, caller_domain(client)))
-            if found is not None and client.domain in ("", found.desired_lrp.domain):
-                await wait_until_gone(session, client, found.desired_lrp, removed=True)
-            return
-        desired = (await find_lrp(client, name)).desired_lrp
-        await wait_until_up(session, client, desired, latest=True)
     print_changed(session, [desired])
 
 

@@ -235,7 +235,7 @@ async def _issued_by_cluster(session: Session, id_: str, out: Path, config: Path
     return principal_from_certificate(certificate).cluster
 
 
-@verb(app, "import", aliases=["keep"])
+@verb(app, "import")
 async def import_(
     session: Session,
     directory: DirOption = Path("ca"),

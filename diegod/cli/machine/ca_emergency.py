@@ -24,7 +24,6 @@ from diegod.client import Client
 from diegod.client.connect import identity_of, is_accepted
 from diegod.client.ssh.tunnel import SshTunnel
 from diegod.models.errors import DomainError, Reason
-from diegod.models.settings.table import SETTINGS_FORMAT
 from diegod.models.validation.secret_rules import MESH
 from diegod.security import ca_replacement
 from diegod.security.authority import Authority, new_authority, sign, sign_request
@@ -149,8 +148,6 @@ async def _check_cluster(client: Client, skipped: Collection[str]) -> list[BbsMe
     """Find what would fail the last step before anything changes. Return the remaining members."""
     status = await client.bbs_status()
     await client.machines.tokens()  # requires the admin role
-    if status.cluster_format < SETTINGS_FORMAT:
-        raise CliError("an emergency rotation needs cluster format 4: upgrade all machines first")
     try:
         await client.machines.issue_certificate(client.connection.user)
     except DomainError as error:

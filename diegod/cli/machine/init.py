@@ -82,7 +82,7 @@ async def init(
     data_dir: join.DataOption = Path("/var/lib/diegod"),
     backend: join.BackendOption = "runc",
     wait_s: join.WaitOption = 120.0,
-    # For `machine init`. Clients of release 0.4 need the dialled address in the certificate.
+    # `machine init` passes it. The member's certificate then also has the dialled address.
     public_host: Annotated[
         str, typer.Option("--public-host", hidden=True, help="Address outside the NAT.")
     ] = "",

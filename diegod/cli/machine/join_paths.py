@@ -67,7 +67,7 @@ class JoinPaths:
     public_host: str
 
     async def check(self) -> PathReport:
-        """Test the paths, or raise CliError. The report is empty for an earlier release."""
+        """Test the paths, or raise CliError."""
         name, health = self.machine.node_id, await read_health(self.client)
         query = self._query(health)
         report = await self._probe(query)
@@ -80,8 +80,6 @@ class JoinPaths:
             await self._move_to_public_address(health, dict(public))
             report = await self._probe(query)
         self._require_open(report)
-        if not report.blocked:
-            self.session.say(f"warning: an earlier release cannot test the paths to {name}")
         is_blocked = any(_HOST_PORT in each for each in report.blocked.values())
         if is_blocked and not is_public(report.host):  # otherwise routers use WireGuard
             self.session.say(
@@ -110,8 +108,6 @@ class JoinPaths:
             output = await self.machine.run(
                 "diegod machine probe", stdin=given, as_root=self.as_root
             )
-        if output.status == USAGE:
-            return PathReport()
         try:
             return PathReport(**json.loads(output.stdout.rpartition(_RESULT)[2].partition("\n")[0]))
         except (ValueError, TypeError):

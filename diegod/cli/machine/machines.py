@@ -2,7 +2,6 @@
 
 import shlex
 from collections.abc import Sequence
-from contextlib import suppress
 from itertools import pairwise
 from typing import Annotated
 
@@ -31,7 +30,6 @@ from diegod.cli.terminal.asking import YesOption
 from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import command_group, verb
-from diegod.models.errors import DomainError
 from diegod.models.network.host_port import canonical_host
 from diegod.security.hosts import is_loopback, split_address
 
@@ -164,11 +162,10 @@ async def probe(session: Session) -> None:
 
 async def _with_router(session: Session, roles: list[str]) -> list[str]:
     """Add the role router if the cluster runs one in each cell."""
-    with suppress(DomainError):  # earlier releases do not have this setting
-        async with session.client() as client:
-            stored = await client.settings.list("cell.router")
-        if "cell" in roles and any("true" in each.values for each in stored):
-            return [*roles, "router"]
+    async with session.client() as client:
+        stored = await client.settings.list("cell.router")
+    if "cell" in roles and any("true" in each.values for each in stored):
+        return [*roles, "router"]
     return roles
 
 

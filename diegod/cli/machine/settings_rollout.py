@@ -93,8 +93,8 @@ def _report(session: Session, key: str, roles: Sequence[RoleSettings]) -> None:
         session.say(f"overridden on {_listed(overriding)}: a machine's own settings take priority")
     if silent:
         session.say(
-            f"no report from {_listed(silent)}: a machine that is offline, or runs an earlier "
-            "release, applies the change when it returns or is upgraded"
+            f"no report from {_listed(silent)}: a machine that is offline applies the change "
+            "when it returns"
         )
     if failures:
         lines = [f"{_listed(names)}: {why}" for why, names in failures.items()]

@@ -56,7 +56,6 @@ if TYPE_CHECKING:
 
 app = single()
 
-_DATABASE_FORMAT = 6
 #: The keys of `db show -o json` that `status -o json` has for each database.
 _DATABASE_KEYS = (
     "name",
@@ -114,7 +113,7 @@ async def status(
         missing = [cell for cell in health.cells if cell.state == Cell.MISSING]
         crowded = await _crowded(client) if is_read and reply.brain_id else []
         volumes = await _replicated_volumes(client, health.cells)
-        stored = await _databases(client) if reply.bbs.cluster_format >= _DATABASE_FORMAT else []
+        stored = await _databases(client)
     databases = None if stored is None else [*map(summary_of, stored)]
     for alarm in (alarm for each in stored or () for alarm in definition_alarms(each)):
         reply.bbs.known_alarms.append(alarm)

@@ -17,11 +17,6 @@ from diegod.views.cluster_health import read_health
 if TYPE_CHECKING:
     from diegod.client import Client
 
-#: With an earlier package, clients can reach a member only at its recorded address.
-_ROUTE = """dpkg --compare-versions "$(dpkg-query -Wf '${Version}' diegod)" lt 0.5~ ||
-ip route get "$1"
-"""
-
 
 async def dialled_address(machine: MachineInstaller) -> str:
     """Return the address that ssh connects to, or "". Behind NAT, the server does not know it.
@@ -39,7 +34,7 @@ async def dialled_address(machine: MachineInstaller) -> str:
 
 async def private_address(machine: MachineInstaller, public: str) -> str:
     """Return the machine's own address if `public` is that of a NAT in front of it, or ""."""
-    route = (await machine.shell.run(_ROUTE, public)).stdout
+    route = (await machine.shell.run('ip route get "$1"', public)).stdout
     # The machine's own address has a "local" route.
     found = re.search(rf"(?m)^{re.escape(public)} .*\bsrc (\S+)", route)
     return found[1] if found else ""
@@ -68,7 +63,7 @@ async def forget(session: Session, client: "Client", name: str) -> None:
 
 
 async def _store(session: Session, client: "Client", key: str, value: str) -> None:
-    """Store an address setting. Only admins can, and a leader of an earlier release rejects it."""
+    """Store an address setting. Only admins can, and the cluster rejects an invalid value."""
     try:
         old = "".join(value for row in await client.settings.list(key) for value in row.values)
         if value and value != old:
@@ -78,11 +73,7 @@ async def _store(session: Session, client: "Client", key: str, value: str) -> No
         elif old and not value:
             await client.settings.unset(key, cause="diegod machine")
     except DomainError as error:
-        if error.reason not in (
-            Reason.INVALID_REQUEST,
-            Reason.UNIMPLEMENTED,
-            Reason.PERMISSION_DENIED,
-        ):
+        if error.reason not in (Reason.INVALID_REQUEST, Reason.PERMISSION_DENIED):
             raise
         if value:
             session.say(f"warning: the cluster has rejected the setting {key} = {value}")

@@ -16,12 +16,12 @@ class ClusterMachine:
 
 def machines_of(health: ClusterHealth) -> dict[str, ClusterMachine]:
     """Return the machines by node ID, without cells whose loss has been accepted."""
-    routers = [each.node_id for each in health.ingress.routers]
+    routers = {each.node_id for each in health.ingress.routers}
     found: dict[str, ClusterMachine] = {}
     for role, node_id, address in (
         *(("bbs", each.member_id, each.address) for each in health.status.bbs.members),
         *(("cell", each.cell_id, each.address) for each in health.cells if not each.loss_accepted),
-        *(("router", name, "") for name in {*routers, *health.ingress.earlier_router_ids}),
+        *(("router", name, "") for name in routers),
     ):
         machine = found.setdefault(node_id, ClusterMachine(node_id))
         machine.roles.append(role)

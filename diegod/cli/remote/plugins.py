@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 #: In its own session, a step finishes after Ctrl-C or a lost connection.
 _STORE = """\
 if [ ! -e /opt/diegod/lib/python3*/site-packages/diegod-plugins.pth ]; then
-    echo "it needs the Debian package of diegod 0.5 or newer. Upgrade it, or use --skip" >&2
+    echo "it needs the Debian package of diegod. Install that, or use --skip" >&2
     exit 1
 fi
 exec setsid --fork --wait /opt/diegod/bin/python3 -I -m diegod.node.plugin_store "$@"

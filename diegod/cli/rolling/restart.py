@@ -169,22 +169,10 @@ class RollingRestart:
         return [UpgradeObstacle("member_behind", f"{member.member_id} has not caught up")]
 
     async def _has_caught_up(self, member: BbsMember, index: int) -> bool:
-        """Whether the member has caught up to this log index.
-
-        A member of release 0.4 cannot forward the query to one that is unreachable from here. Its
-        own view is used then, which has the progress of others only if it is the leader.
-        """
-        try:
-            own = await ClusterApi.GET_BBS_STATUS.call(
-                self.client.connection.member(member.address),
-                GetBbsStatusRequest(),
-                self.client.timeout_s,
-            )
-        except DomainError:
-            if (await self.client.machines.addresses()).own_endpoint:
-                raise
-            view = await self.client.bbs_status()
-            leads = view.leader_id == view.member_id
-            seen = (each for each in view.members if each.member_id == member.member_id)
-            return any(each.connected and (each.match_index >= index or not leads) for each in seen)
+        """Whether the member has caught up to this log index."""
+        own = await ClusterApi.GET_BBS_STATUS.call(
+            self.client.connection.member(member.address),
+            GetBbsStatusRequest(),
+            self.client.timeout_s,
+        )
         return bool(own.leader_id and own.applied_index >= index)

@@ -15,8 +15,6 @@ if TYPE_CHECKING:
 _PROBLEMS = {
     RouterAccessLog.UNREACHABLE: "is not responding, so its requests are missing. Check that it is "
     "running, or remove it with diegod machine rm",
-    RouterAccessLog.OUTDATED: "runs a version of diegod without access logs, so its requests are "
-    "missing. Upgrade it",
     RouterAccessLog.DISABLED: "has no access log, so its requests are missing. It requires the "
     "emitter haproxy with access_log = true",
 }

@@ -13,7 +13,6 @@ from diegod.cli.terminal.log_flags import LogFlags
 from diegod.cli.terminal.moments import since_s
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
-from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.network.host_names import hostname_problems, split_route
 from diegod.models.timestamps import NS_PER_S, stamp
@@ -96,13 +95,7 @@ async def logs(
     if since:
         wanted.since.CopyFrom(stamp(int(since_s(since, session.clock.wall()) * NS_PER_S)))
     async with session.client() as client:
-        try:
-            return await _print(session, client, wanted, flags)
-        except DomainError as error:
-            if error.reason is not Reason.UNIMPLEMENTED:
-                raise
-            message = "the BBS runs a version of diegod without access logs. Upgrade every member"
-            raise DomainError(error.reason, message) from None
+        return await _print(session, client, wanted, flags)
 
 
 async def _print(

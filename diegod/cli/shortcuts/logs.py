@@ -1,4 +1,4 @@
-"""`diegod logs`: runs `lrp logs` or `task logs`, depending on what the name refers to."""
+"""`diegod logs`: prints the logs of an LRP or a task, depending on what the name refers to."""
 
 from typing import Annotated
 

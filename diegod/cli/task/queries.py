@@ -1,4 +1,4 @@
-"""`diegod task ls|show|logs|wait`: the read-only task commands."""
+"""`diegod task ls|show|wait`: the read-only task commands."""
 
 from typing import Annotated
 
@@ -6,7 +6,6 @@ import typer
 
 from diegod.cli.task.group import RefArgument, RefsArgument, app
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
-from diegod.cli.terminal.log_flags import LogFlags, SearchFlags
 from diegod.cli.terminal.render import print_fields, print_json, print_row, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import CellOption, DomainOption, verb
@@ -85,27 +84,6 @@ async def show(session: Session, ref: RefArgument) -> None:
         print_row(session, task_view(0), task)
     else:
         print_fields(task_fields(task))
-
-
-@verb(app, "logs", finds_names=True, hidden=True)
-async def logs(session: Session, ref: RefArgument, flags: LogFlags, search: SearchFlags) -> None:
-    """Print the logs of a task.
-
-    The task's stdout and stderr are printed unchanged. --follow continues until the task finishes.
-    For a task array, the elements are printed in order of index, with their names on each line.
-
-    Examples:
-        # Follow a task until it finishes
-        diegod task logs nightly-report -f
-
-        # Print the last 20 lines
-        diegod task logs nightly-report --tail 20
-    """
-    from diegod.cli.task.logs import print_task_logs
-
-    async with session.client() as client:
-        task = await find_task(client, ref)
-        await print_task_logs(session, client, task, flags, search)
 
 
 @verb(app, "wait", finds_names=True)

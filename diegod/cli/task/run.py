@@ -12,7 +12,7 @@ import typer
 from diegod.cli.definition.flags import DEFAULT_ROOTFS
 from diegod.cli.definition.workload_flags import WorkloadFlags
 from diegod.cli.task.group import app
-from diegod.cli.task.submit import desired
+from diegod.cli.task.submit import submit_task
 from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import (
     COULD_NOT_RUN,
@@ -164,7 +164,7 @@ async def run(
     _set_array(definition, array, max_running)
     admitted(definition)
     if detach:
-        return await desired(session, [definition], wait=False)
+        return await submit_task(session, definition, cause="diegod task run")
     if array is not None:
         from diegod.cli.task.array_run import run_array
 

@@ -1,35 +1,15 @@
 """Prepares the words of a command line for typer's parser.
 
-It translates the former names of options, rejects an option where a name is expected, and lets
-options follow the NAME of a command that passes its other words on.
+It rejects an option where a name is expected, and lets options follow the NAME of a command that
+passes its other words on.
 """
 
-import math
 import re
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from typing import Any
 
-#: Options of earlier releases: the names that replace each, and the unit of a bare number.
-FORMER_OPTIONS: Mapping[str, tuple[tuple[str, ...], str]] = {
-    "--check-interval-ms": (("--check-interval",), "ms"),
-    "--check-timeout-ms": (("--check-timeout",), "ms"),
-    "--days": (("--valid-for",), "d"),
-    "--deadline-s": (("--deadline",), "s"),
-    "--guid": (("--name",), ""),
-    "--hours": (("--since",), "h"),
-    "--memory-mb": (("--memory",), ""),
-    "--min-healthy-ms": (("--min-healthy",), "ms"),
-    "--retry-backoff-ms": (("--retry-backoff",), "ms"),
-    "--size-mb": (("--size",), ""),
-    "--stable-s": (("--stable-for",), "s"),
-    "--timeout-s": (("--timeout", "--request-timeout"), "s"),
-    "--ttl-s": (("--ttl",), "s"),
-    "--wait-s": (("--wait-timeout",), "s"),
-}
 _NAME = re.compile(r"(APP|CELL|DOMAIN|HOST|ID|IMAGE|NAME|ROLE|SERVICE|USER|VOLUME|ZONE)\b")
 _FREE_TEXT = ("COMMAND", "TEXT")
-_AMOUNT_MAX = 10**12 - 1
 
 
 def prepared(ctx: Any, params: Sequence[Any], args: Sequence[str], names: int | None) -> list[str]:
@@ -45,16 +25,15 @@ def prepared(ctx: Any, params: Sequence[Any], args: Sequence[str], names: int | 
                 break
             (words if names is None else given).append(rest.pop(0))
             continue
-        word, unit = _current_name(rest.pop(0), options)
+        word = rest.pop(0)
         flag = _flag_without_value(word, options)
         if flag and rest:
             _check_value(ctx, flag, rest[0], options)
-            words += [word, _with_unit(rest.pop(0), unit)]
+            words += [word, rest.pop(0)]
         elif flag:
             return [*words, word]  # the parser reports the missing value
         else:
-            name, equals, value = word.partition("=")
-            words.append(name + equals + _with_unit(value, unit))
+            words.append(word)
     if not names:
         return [*words, *rest]
     return [*words, "--", *given, *(rest[1:] if rest[:1] == ["--"] else rest)]
@@ -62,21 +41,6 @@ def prepared(ctx: Any, params: Sequence[Any], args: Sequence[str], names: int | 
 
 def _is_option(word: str) -> bool:
     return word.startswith("-") and word != "-"
-
-
-def _current_name(word: str, options: Mapping[str, Any]) -> tuple[str, str]:
-    """Return the word with the option's current name, and the unit that its former name had."""
-    name, equals, value = word.partition("=")
-    successors, unit = FORMER_OPTIONS.get(name, ((), ""))
-    current = next((each for each in successors if each in options), None)
-    return (word, "") if name in options or not current else (current + equals + value, unit)
-
-
-def _with_unit(value: str, unit: str) -> str:
-    with suppress(ValueError):
-        if unit and not math.isnan(number := float(value)):
-            return f"{min(number, _AMOUNT_MAX):f}".rstrip("0").rstrip(".") + unit
-    return value
 
 
 def _flag_without_value(word: str, options: Mapping[str, Any]) -> str:

@@ -24,6 +24,7 @@ _DOCKER = {
     **{verb: f"diegod compose {verb}" for verb in ("up", "down")},
     **dict.fromkeys(("load", "import"), "diegod image import FILE"),
     **dict.fromkeys(("database", "postgres"), "diegod db"),
+    **{f"{noun} logs": "diegod logs NAME" for noun in ("service", "lrp", "task")},
     "scale": "diegod lrp scale NAME N",
     "create": "diegod run IMAGE",
     "attach": "diegod logs -f NAME, or diegod exec -it NAME sh",

@@ -148,14 +148,14 @@ def verb(
 
     `finds_names`: it accepts names of LRPs or tasks. It gets the option -d, unless it has its own
     `domain`, and its client has that domain. `common`: the options that -h shows, if not all fit.
-    `hidden`: another command has replaced it. It prints every step, as it always has.
+    `hidden`: only diegod itself runs it, so the help omits it.
     """
     settings: dict[str, Any] = {"cls": cls}
     if runs_a_program:
         settings["context_settings"] = COMMAND_LINE
 
     def register(function: F) -> F:
-        command = _with_session(function, common.split(), finds_names=finds_names, hidden=hidden)
+        command = _with_session(function, common.split(), finds_names=finds_names)
         app.command(name, hidden=hidden, **settings)(command)
         for alias in aliases:
             app.command(alias, hidden=True, **settings)(command)
@@ -165,7 +165,7 @@ def verb(
 
 
 def _with_session(
-    function: Callable[..., Any], shown: Sequence[str], *, finds_names: bool, hidden: bool
+    function: Callable[..., Any], shown: Sequence[str], *, finds_names: bool
 ) -> Callable[..., None]:
     """Wrap a function for typer: its own parameters, then the common ones that it lacks."""
     declared = [
@@ -181,7 +181,6 @@ def _with_session(
     def command(ctx: typer.Context, **given: Any) -> None:
         options = {name: given.pop(name) for name in common}
         options["timeout_s"] = options.pop("request_timeout_s")
-        options["verbose"] |= hidden
         if finds_names:
             options["selected_domain"] = options.pop("domain", given.get("domain"))
         given |= _fitting(ctx, given)

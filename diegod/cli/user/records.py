@@ -5,7 +5,6 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.render import print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
@@ -122,10 +121,6 @@ async def add(
     session.say(f"{name} now has the role {User.Role.Name(reply.user.role).lower()}{where}")
     if sign_ins := _sign_ins(reply.user):
         session.say(f"{sign_ins} can sign in as {name}")
-    elif emails or groups:
-        raise CliError("--email and --group were ignored: upgrade every BBS member first", FAILED)
-    if subjects and not reply.user.subjects:
-        raise CliError("--subject was ignored: upgrade every BBS member first", FAILED)
     if reply.unmapped:
         session.say(f"removed and signed out: {', '.join(reply.unmapped)}")
     if reply.caller_became_admin:

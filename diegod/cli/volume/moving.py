@@ -12,7 +12,6 @@ from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume.group import IndexOption, NameArgument, app, find
-from diegod.client.lrps import Verb
 from diegod.status.replicas import lag_of, measurement_of, promotion_text
 from diegod.v1.record_pb2 import VolumeFolder
 from diegod.v1.volume_pb2 import VolumeMoveProgress, VolumeStatus
@@ -65,19 +64,12 @@ async def move(
         if (moving := _folder(volume.folders, index)) and moving.replication.quiescing:
             stops = f"stopping {', '.join(running)}, and " if running else ""
             session.say(f"volume {name}: {stops}copying to {cell}. {_CONTINUES}")
-            running = []
-        try:
-            for guid in running:  # the cluster runs an earlier release, which cannot stop them
-                await client.lrps.control(guid, Verb.STOP, cause=_CAUSE)
-                session.say(f"stopped LRP {guid} for the move")
-            await _until_moved(session, client, name, cell, index)
-        except BaseException:
-            for guid in running:
-                session.say(f"once the volume has moved, run: diegod lrp start {guid}")
-            raise
-        for guid in running:
-            await client.lrps.control(guid, Verb.START, cause=_CAUSE)
-            session.say(f"started LRP {guid} again")
+        elif moving and moving.moving_to and running:
+            raise CliError(
+                f"the move of volume {name} is waiting, because no brain is active to stop "
+                f"{', '.join(running)}. Repeat this command when diegod status shows a brain"
+            )
+        await _until_moved(session, client, name, cell, index)
     return 0
 
 

@@ -7,29 +7,20 @@ from diegod.models.errors import Reason
 from diegod.models.validation.admission import Definition
 from diegod.specs.apply_order import DocumentKey, key_of
 from diegod.specs.files import SpecFile, read_spec_file
-from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition, TaskScheduleDefinition
+from diegod.v1.definition_pb2 import TaskDefinition, TaskScheduleDefinition
 
 _KINDS = ("task", "lrp", "task_schedule", "domain", "volume")
 #: The fields that a schedule's document may omit, because the command line provides them.
 _GIVEN_BY_NAME = ("task_guid", "name")
 
 
-def read_tasks(names: Sequence[str]) -> list[TaskDefinition]:
-    """Read all tasks of these files. Raise DeployError with the problems of all files."""
-    found = _read(names, "task")
-    return [each for each in found if isinstance(each, TaskDefinition)]
-
-
-def read_lrps(names: Sequence[str]) -> list[LrpDefinition]:
-    """Read all LRPs of these files. Raise DeployError with the problems of all files."""
-    found = _read(names, "lrp")
-    return [each for each in found if isinstance(each, LrpDefinition)]
-
-
 def read_documents(names: Sequence[str]) -> list[Definition]:
     """Read all documents of these files. Raise DeployError with the problems of all files."""
     files = [read_spec_file(name) for name in names]
-    return _all_of(files, [*_given_twice(files)])
+    if problems := [*(line for file in files for line in file.problems), *_given_twice(files)]:
+        raise DeployError(Reason.INVALID_REQUEST, "nothing was stored", problems)
+    documents = [document for file in files for document in file.documents]
+    return [document.definition for document in documents if document.definition is not None]
 
 
 def read_schedule(file: str, name: str) -> TaskScheduleDefinition:
@@ -66,21 +57,6 @@ def read_schedule(file: str, name: str) -> TaskScheduleDefinition:
     return definition
 
 
-def _read(names: Sequence[str], kind: str) -> list[Definition]:
-    """Read the documents, all of which must be of `kind`."""
-    files = [read_spec_file(name) for name in names]
-    return _all_of(files, [line for file in files for line in _of_other_kind(file, kind)])
-
-
-def _all_of(files: Sequence[SpecFile], others: Sequence[str]) -> list[Definition]:
-    """Return the files' definitions, or raise DeployError with their problems and `others`."""
-    problems = [*(line for file in files for line in file.problems), *others]
-    if problems:
-        raise DeployError(Reason.INVALID_REQUEST, "nothing was stored", problems)
-    documents = [document for file in files for document in file.documents]
-    return [document.definition for document in documents if document.definition is not None]
-
-
 def _given_twice(files: Sequence[SpecFile]) -> Iterator[str]:
     """Yield an error for each resource that is defined twice."""
     first: dict[DocumentKey, str] = {}
@@ -91,12 +67,3 @@ def _given_twice(files: Sequence[SpecFile]) -> Iterator[str]:
             key, place = key_of(document.definition), f"{file.name}:{document.line}"
             if first.setdefault(key, place) is not place:
                 yield f"{place} {' '.join(key[:2])} is already defined at {first[key]}"
-
-
-def _of_other_kind(file: SpecFile, kind: str) -> list[str]:
-    return [
-        f"{file.name}:{document.line} kind: {document.kind} is not supported by this command. "
-        f"Use diegod apply {file.name}"
-        for document in file.documents
-        if document.kind in _KINDS and document.kind != kind
-    ]

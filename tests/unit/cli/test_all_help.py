@@ -10,7 +10,6 @@ import pytest
 import typer
 
 from diegod.cli.app import COMMANDS, app
-from diegod.cli.terminal.arguments import FORMER_OPTIONS
 from diegod.cli.terminal.groups import command_of
 from diegod.cli.terminal.help import SCREEN_LINES, Group, parse_help
 from diegod.deploy.checks.definitions import admitted
@@ -179,7 +178,6 @@ def test_no_option_has_a_unit_in_its_name_or_a_bare_number_as_its_amount() -> No
         and each.metavar not in ("DURATION", "SIZE")
     ]
     assert amounts == []
-    assert [old for old, (new, _) in FORMER_OPTIONS.items() if not names.issuperset(new)] == []
 
 
 def test_the_spec_in_the_help_of_a_schedule_is_valid(tmp_path: Path) -> None:

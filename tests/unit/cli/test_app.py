@@ -78,8 +78,8 @@ def test_a_command_group_without_a_subcommand_prints_its_help(noun: str, run: Ru
     [
         [name, *verb]
         for name, verbs in {
-            "task": ["run", "submit", "ls", "show", "logs", "wait", "cancel", "rm"],
-            "lrp": ["run", "apply", "ls", "ps", "show", "scale", "logs", "rm"],
+            "task": ["run", "rerun", "ls", "show", "wait", "cancel", "rm"],
+            "lrp": ["run", "update", "ls", "ps", "show", "scale", "rm"],
             "cell": ["ls", "show"],
             "bbs": ["init", "status"],
             "ca": ["init", "csr", "sign", "issue", "inspect"],

@@ -92,13 +92,13 @@ def test_ps_lists_a_task_once_if_it_starts_between_queries(busy: FakeCluster, ru
 
 
 @pytest.mark.parametrize(
-    ("noun", "words"),
+    ("kind", "words"),
     [("lrp", ["web"]), ("lrp", ["web/2", "--tail", "5"]), ("task", ["job", "-f", "--tail", "3"])],
 )
-def test_top_level_logs_equals_task_logs_or_lrp_logs(
-    noun: str, words: list[str], busy: FakeCluster, run: Run
+def test_logs_finds_the_kind_of_a_name(
+    kind: str, words: list[str], busy: FakeCluster, run: Run
 ) -> None:
-    expected = run(noun, "logs", *words)
+    expected = run("logs", f"{kind}:{words[0]}", *words[1:])
     requests = busy.asked("LogService/Read")
     assert expected.out
     assert run("logs", *words) == expected

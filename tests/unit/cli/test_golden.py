@@ -4,7 +4,6 @@ DIEGOD_UPDATE_GOLDEN=1 regenerates the files. Review the diff, because users wil
 """
 
 import json
-from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
@@ -36,8 +35,6 @@ from diegod.v1.task_pb2 import (
     CancelTaskReply,
     ControlScheduleReply,
     DesireTaskReply,
-    DesireTasksReply,
-    DesireTasksRequest,
     DispatchTaskReply,
     GetScheduleReply,
     GetTaskReply,
@@ -131,12 +128,6 @@ environment_variables: {TOKEN: hush}
 """
 
 
-async def _stored(messages: AsyncIterator[DesireTasksRequest]) -> AsyncIterator[DesireTasksReply]:
-    async for message in messages:
-        reply = DesireTaskReply(task=records.a_task())
-        yield DesireTasksReply(replies=[reply] * len(message.requests))
-
-
 @pytest.fixture
 def answering(cluster: FakeCluster) -> FakeCluster:
     """A cluster with each kind of resource, and a spec file in the working directory."""
@@ -199,7 +190,6 @@ def answering(cluster: FakeCluster) -> FakeCluster:
         ),
     }
     cluster.streams = {
-        "TaskService/DesireBulk": _stored,
         "TaskScheduleService/List": [ListSchedulesReply(schedules=[records.a_schedule()])],
         "TaskService/List": [ListTasksReply(tasks=[records.a_task(), failed, waiting])],
         "LrpService/List": [ListLrpsReply(desired_lrps=[records.an_lrp_row()])],

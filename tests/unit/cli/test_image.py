@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from diegod.models.errors import DomainError, Reason
 from diegod.v1 import image_pb2 as api
 from diegod.v1.cluster_pb2 import GetVersionReply
+from diegod.v1.disk_pb2 import PruneDisksReply
 from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.records import a_cached_image
@@ -23,7 +23,7 @@ def cells(cluster: FakeCluster) -> FakeCluster:
     cluster.calls = {
         "ImportedImageService/List": ListImportedImagesReply(),
         "ClusterService/GetVersion": GetVersionReply(),
-        "DiskService/Prune": DomainError(Reason.UNIMPLEMENTED, "an earlier release"),
+        "DiskService/Prune": PruneDisksReply(cells=[{"cell_id": "c3", "error": "is down"}]),
         "ImageService/ListCached": api.ListCachedImagesReply(
             images=[used, free, other], unheard=[silent]
         ),
@@ -66,7 +66,7 @@ def test_prune_removes_unused_images(cells: FakeCluster, run: Run) -> None:
     assert result.status == 0
     removed = [json.loads(line)["cell_id"] for line in result.text.splitlines()]
     assert removed == ["cell-1", "cell-2"]
-    assert "diegod upgrade" in result.err
+    assert "unused builds remain on cell c3: is down" in result.err
 
 
 def test_pull_prints_each_step_once_and_fails_if_a_cell_fails(

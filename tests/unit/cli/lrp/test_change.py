@@ -162,8 +162,7 @@ def test_update_rejects_an_invalid_order_or_an_unknown_variable(web: FakeCluster
 def test_help_refers_to_scale_for_changing_the_instance_count(run: Run) -> None:
     text = " ".join(run("lrp", "-h").text.split())
     assert "`scale` changes the number of instances" in text
-    for verb in ("apply", "update"):
-        assert "`lrp scale`" in " ".join(run("lrp", verb, "--help").text.split())
+    assert "`lrp scale`" in " ".join(run("lrp", "update", "--help").text.split())
 
 
 @pytest.mark.parametrize(

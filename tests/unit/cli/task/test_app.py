@@ -1,7 +1,6 @@
 """The `diegod task …` commands other than `run`: files, waiting, cancelling and output."""
 
 import re
-from collections.abc import AsyncIterator
 
 import pytest
 
@@ -14,9 +13,6 @@ from diegod.v1.task_pb2 import (
     CancelTaskReply,
     DeleteTaskReply,
     DesireTaskReply,
-    DesireTaskRequest,
-    DesireTasksReply,
-    DesireTasksRequest,
     GetTaskReply,
     ListTasksReply,
 )
@@ -26,39 +22,12 @@ from tests.unit.cli.records import a_task, shown
 from tests.unit.client.fake_cluster import FakeCluster
 
 
-def stored(request: DesireTaskRequest) -> DesireTaskReply:
-    guid = request.definition.task_guid
-    if guid == "taken":
-        message = f"{guid} exists with another definition"
-        return DesireTaskReply(error_reason="ResourceExists", error_message=message)
-    return DesireTaskReply(
-        task=Task(task_guid=guid, state=Task.PENDING), already_there=guid == "again"
-    )
-
-
-class Bulk:
-    """A fake bulk stream that replies once per message, like the BBS, and records `requests`."""
-
-    def __init__(self) -> None:
-        self.requests: list[DesireTaskRequest] = []
-
-    async def __call__(
-        self, messages: AsyncIterator[DesireTasksRequest]
-    ) -> AsyncIterator[DesireTasksReply]:
-        async for message in messages:
-            self.requests += message.requests
-            yield DesireTasksReply(replies=[stored(each) for each in message.requests])
-
-
 @pytest.fixture
-def bulk() -> Bulk:
-    return Bulk()
-
-
-@pytest.fixture
-def storing(cluster: FakeCluster, bulk: Bulk) -> FakeCluster:
-    cluster.streams = {"TaskService/DesireBulk": bulk}
+def storing(cluster: FakeCluster) -> FakeCluster:
     cluster.calls = {
+        "TaskService/Desire": lambda request: DesireTaskReply(
+            task=Task(task_guid=request.definition.task_guid, state=Task.PENDING)
+        ),
         "TaskService/Get": GetTaskReply(task=a_task()),
         "TaskService/Cancel": CancelTaskReply(task=a_task()),
         "TaskService/Delete": DeleteTaskReply(),
@@ -123,18 +92,25 @@ def test_cancel_by_domain_prompts_for_confirmation_on_a_terminal(
     assert (len(questions), len(storing.asked("TaskService/Cancel"))) == (1, 2)
 
 
-def test_rerun_creates_a_new_task_with_the_same_definition(
-    storing: FakeCluster, bulk: Bulk, run: Run
-) -> None:
+def test_rerun_creates_a_new_task_with_the_same_definition(storing: FakeCluster, run: Run) -> None:
     storing.calls["TaskService/Get"] = GetTaskReply(task=shown(a_task()))
     result = run("task", "rerun", "nightly-report")
-    (request,) = bulk.requests
+    (request,) = storing.asked("TaskService/Desire")
     guid = request.definition.task_guid
     assert re.fullmatch("nightly-report-rerun-[0-9a-f]{6}", guid)
     assert (result.status, result.text) == (0, f"{guid}\n")
     assert "creating a new task with the definition of nightly-report" in result.err
     request.definition.task_guid = "nightly-report"
     assert request.definition == shown(a_task()).definition
+
+
+@pytest.mark.parametrize("failed", [False, True])
+def test_rerun_with_wait_reports_the_result(storing, run, monkeypatch, failed):
+    monkeypatch.setattr("diegod.cli.task.submit.rerun_guid", lambda *_: "again")
+    storing.calls["TaskService/Get"] = GetTaskReply(task=shown(a_task()))
+    storing.watched = [an_end("again", failed)]
+    result = run("task", "rerun", "--wait", "nightly-report")
+    assert (result.status, f"exit status {failed:d}" in result.text) == (failed, True)
 
 
 @pytest.mark.parametrize(

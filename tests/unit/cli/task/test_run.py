@@ -2,7 +2,6 @@
 
 import os
 import signal
-from collections.abc import AsyncIterator
 from functools import partial
 
 import pytest
@@ -19,8 +18,6 @@ from diegod.v1.task_pb2 import (
     CancelTaskReply,
     DeleteTaskReply,
     DesireTaskReply,
-    DesireTasksReply,
-    DesireTasksRequest,
 )
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster
@@ -259,16 +256,9 @@ def test_a_failure_of_run_itself_exits_with_125(
     assert running.requests == []
 
 
-async def refusing(messages: AsyncIterator[DesireTasksRequest]) -> AsyncIterator[DesireTasksReply]:
-    async for message in messages:
-        refusal = DesireTaskReply(error_reason="ResourceExists", error_message="it exists")
-        yield DesireTasksReply(replies=[refusal] * len(message.requests))
-
-
 def test_a_rejection_exits_with_125_or_with_4_if_detached(cluster: FakeCluster, run: Run) -> None:
     refusal = DomainError(Reason.RESOURCE_EXISTS, "task t exists with another definition")
     cluster.calls = {"TaskService/Desire": refusal}
-    cluster.streams = {"TaskService/DesireBulk": refusing}
     result = run("task", "run", "--name", "t", "true")
     assert result.status == 125
     assert result.err == "diegod: task t exists with another definition\n"

@@ -1,4 +1,4 @@
-"""Durations, the former names of options, and options where a name is expected."""
+"""Durations, the arguments of a container's command, and options where a name is expected."""
 
 import pytest
 from hypothesis import HealthCheck, given, settings
@@ -17,44 +17,22 @@ def parsed(line):
 
 
 @pytest.mark.parametrize(
-    ("command", "former", "current"),
+    ("line", "same"),
     [
-        ("ps", "--timeout-s 2.5", "--request-timeout 2500ms"),
-        ("wait web", "--timeout-s=90", "--timeout 1m30s"),
-        ("task run", "--timeout-s 0 --guid a", "--timeout 0 --name a"),
-        ("task run", "--timeout-s 1e3", "--timeout 1000s"),
-        (
-            "lrp run web",
-            "--check-interval-ms 1500 --memory-mb 2g",
-            "--check-interval 1.5s --memory 2g",
-        ),
-        (
-            "lrp update web",
-            "--min-healthy-ms 0 --check-timeout-ms 7",
-            "--min-healthy 0s --check-timeout 7ms",
-        ),
-        ("ca issue user ann", "--days 14", "--valid-for 2w"),
-        ("debug bundle", "--hours 48", "--since 2d"),
-        ("cell drain a", "--deadline-s 3600", "--deadline 1h"),
-        ("domain set a", "--ttl-s 60", "--ttl 1m"),
-        ("upgrade run", "--stable-s 5 --wait-s 600", "--stable-for 5s --wait-timeout 10m"),
-        ("volume create a", "--size-mb 10g", "--size 10g"),
-        ("compose up", "--wait-timeout 120", "--wait-timeout 2m"),
+        ("ps --request-timeout 2.5s", "ps --request-timeout 2500ms"),
+        ("wait web --timeout=90s", "wait web --timeout 1m30s"),
+        ("ca issue user ann --valid-for 14d", "ca issue user ann --valid-for 2w"),
+        ("debug bundle --since 48h", "debug bundle --since 2d"),
+        ("compose up --wait-timeout 120", "compose up --wait-timeout 2m"),
     ],
 )
-def test_a_former_option_name_retains_its_meaning(command, former, current):
-    assert (
-        parsed(f"{command} {former}") == parsed(f"{command} {current}") != parsed_or_none(command)
-    )
-
-
-def parsed_or_none(command):
-    return None if command.startswith("domain set") else parsed(command)
+def test_a_duration_has_the_same_value_in_each_unit(line, same):
+    assert parsed(line) == parsed(same) != parsed(line.partition(" --")[0])
 
 
 def test_the_arguments_of_the_container_command_are_not_rewritten():
     for line in ("task run echo", "lrp run web echo", "lrp run web -- echo"):
-        words = ("echo", "--timeout-s", "5", "-d", "-x")
+        words = ("echo", "--timeout", "5", "-d", "-x")
         assert parsed(f"{line} {' '.join(words[1:])}")["command"] == words
 
 
@@ -63,10 +41,10 @@ def test_the_arguments_of_the_container_command_are_not_rewritten():
     [
         ("ps --request-timeout 5", "Add a unit, as in 5s"),
         ("ps --request-timeout 5x", "Use 30s, 5m or 1h30m"),
-        ("ps --timeout-s 0", "the minimum is 100ms"),
-        ("ps --timeout-s nan", "is not a duration"),
-        ("cell drain a --deadline-s -1", "is not a duration"),
-        ("ca import --days 3651", "the maximum is 3650d"),
+        ("ps --request-timeout 0", "the minimum is 100ms"),
+        ("ps --request-timeout nan", "is not a duration"),
+        ("cell drain a --deadline -1", "is not a duration"),
+        ("ca import --valid-for 3651d", "the maximum is 3650d"),
         ("task run -d --image alpine:3 sleep 5", "use --detach"),
         ("lrp run web -d --port 80", "use --detach"),
         ("exec -d web ls", "use --detach"),
@@ -74,6 +52,8 @@ def test_the_arguments_of_the_container_command_are_not_rewritten():
         ("ps -qd -x", "-d needs a value (DOMAIN)"),
         ("lrp run web --image", "requires an argument"),
         ("lrp rm -f web", "Did you mean --yes?"),
+        ("service logs web", "Use diegod logs NAME"),
+        ("volume create a --size-mb 1", "Possible options: --size"),
         ("ps --format json", "Did you mean --output?"),
     ],
 )
@@ -93,9 +73,9 @@ WORDS = [
     "--",
     "-",
     "-qd",
-    "--timeout-s",
-    "--timeout-s=",
-    "--days=1",
+    "--timeout",
+    "--timeout=",
+    "--request-timeout=1s",
     "inf",
     "9" * 30,
     "web",

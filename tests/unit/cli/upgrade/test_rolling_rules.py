@@ -40,7 +40,7 @@ def status(connected="+++", short=(), total=0):
 def test_followers_are_upgraded_first_and_routers_last():
     cells = [Cell(cell_id=name, address="10.0.0.7:1801") for name in ("c1", "m1")]
     cells.append(Cell(cell_id="lost", loss_accepted=True))
-    ingress = GetIngressReply(routers=[{"node_id": "m2"}], earlier_router_ids=["a-router"])
+    ingress = GetIngressReply(routers=[{"node_id": "m2"}, {"node_id": "a-router"}])
     machines = machines_of(ClusterHealth(status(), cells, ingress=ingress))
     assert [(each.node_id, each.host) for each in in_order(machines.values(), "m1")] == [
         *(("m2", "fd00::2"), ("m3", "fd00::3"), ("m1", "fd00::1")),
