@@ -60,9 +60,9 @@ ARRAYS: tuple[Mutant, ...] = (
     ),
     _mutant(
         "array-is-placed",
-        "an earlier brain runs an array as a single task",
+        "an array runs as a single task",
         around("models.lifecycle.task_lifecycle:allows_array", says(True)),
-        "an_earlier_brain_cannot_place_or_fail_an_array",
+        "an_array_cannot_be_placed_or_failed",
     ),
     _mutant(
         "array-names-not-reserved",

@@ -1,6 +1,7 @@
 """Mutants of the rules that protect a domain's names, and keep workloads off unsuitable cells."""
 
 from typing import Any
+from unittest.mock import patch
 
 from tests.mutants.mutant import BBS, Mutant
 from tests.mutants.seen import Seen
@@ -18,8 +19,9 @@ def _without_owners(original: Any, view: Any, command: Any, context: Any) -> Any
     return original(Seen(view, claimants=lambda _: []), command, context)
 
 
-def _of_format_3(original: Any, view: Any, command: Any, context: Any) -> Any:
-    return original(Seen(view, cluster_format=lambda _: 3), command, context)
+def _on_any_cell(original: Any, view: Any, command: Any, context: Any) -> Any:
+    with patch(f"{original.__module__}.unsuitable_cell", return_value=None):
+        return original(view, command, context)
 
 
 OWNERS: tuple[Mutant, ...] = (
@@ -66,11 +68,9 @@ OWNERS: tuple[Mutant, ...] = (
         Mutant(
             f"unfit-cell-{command}",
             "core",
-            "an old brain places a workload on a cell that ignores a field or exposes its host",
-            rule(command, _of_format_3),
-            (
-                "core/test_suitable_cells.py::test_a_placement_on_an_unsuitable_cell_is_rejected_from_format_4",
-            ),
+            "a workload is placed on a cell that ignores a field or exposes its host",
+            rule(command, _on_any_cell),
+            ("core/test_suitable_cells.py::test_a_placement_on_an_unsuitable_cell_is_rejected",),
             command=command,
         )
         for command in ("place_task", "place_instance")

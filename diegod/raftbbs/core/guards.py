@@ -3,7 +3,6 @@
 from diegod.models.definitions import backend_choice, features, host_access
 from diegod.models.errors import Reason
 from diegod.raftbbs.core.decision import Refused
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import Cell, Lock, PlacementNeeds
 
@@ -59,10 +58,10 @@ def placeable_cell(view: View, cell_id: str, incarnation: int) -> Refused | None
 def unsuitable_cell(view: View, cell_id: str, needs: PlacementNeeds, domain: str) -> Refused | None:
     """Reject a cell that lacks the required features, backend or host access.
 
-    The brain also checks this, but a brain of an earlier release does not.
+    The brain also checks this, but its view can be out of date.
     """
     needed = features.needed_for_placement(needs, view.domain(domain))
-    if not (needed or needs.restricted_domain) or view.cluster_format() < FORMAT_4:
+    if not (needed or needs.restricted_domain):
         return None
     cell = view.cell(cell_id) or Cell()
     provider, backend = needs.rootfs_provider, needs.backend

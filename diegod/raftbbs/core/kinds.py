@@ -78,8 +78,8 @@ RULES: dict[str, CommandRule] = {
     "raise_format": CommandRule(BBS, format_steps.raise_format),
 }
 
-#: Command -> the cluster format that added it, for commands that the first release does not know.
-#: Members of older releases reject such a command, so all members do until that format is reached.
+#: Command -> the cluster format that added it, if the previous release does not know the command.
+#: Members of that release reject such a command, so all members do until that format is reached.
 FROM_FORMAT: Mapping[str, int] = {
     command: needed
     for kind in KINDS

@@ -71,6 +71,7 @@ def cannot_isolate(cell_reason: str) -> str:
 # `Rollout.reason`
 
 
+# For 0.6 only: its members store this note (`lrps.rollouts`).
 def brain_without_standbys(brain: str, reason: str) -> str:
     return f"{brain} does not support update.allow_standbys, so upgrade it; it reported: {reason}"
 

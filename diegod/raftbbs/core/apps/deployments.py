@@ -20,7 +20,6 @@ from diegod.raftbbs.core.apps.locks import (
 )
 from diegod.raftbbs.core.apps.records import added_by, draft_of, release_of, releases_of
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, RowChange, Unchanged, changed
-from diegod.raftbbs.core.formats import FORMAT_6
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.app_pb2 import Release
@@ -42,8 +41,6 @@ def update(view: View, command: c.UpdateApp, context: CommandContext) -> Decisio
     elif command.HasField("expires_in_ms"):
         app.ClearField("expires_at")
     app.staging_cell_id = command.staging_cell_id or app.staging_cell_id
-    if view.cluster_format() < FORMAT_6:
-        return changed(app)
     rows = schedules.requested_changes(view, app, command, context)
     if isinstance(rows, Refused):
         return rows
@@ -72,12 +69,11 @@ def add_release(view: View, command: c.AddRelease, context: CommandContext) -> D
     new.app, new.domain, new.number, new.by = app.name, app.domain, app.last_release, context.by
     set_stamp(new.created_at, context.at_ns)
     records = [*abandoned, new]
-    if view.cluster_format() >= FORMAT_6:
-        app.ClearField("rollout")
-        app.rollout.process_count = len(new.config.processes)
-        if not app.current_release:
-            records.insert(0, draft := deepcopy(new))
-            draft.number = 0
+    app.ClearField("rollout")
+    app.rollout.process_count = len(new.config.processes)
+    if not app.current_release:
+        records.insert(0, draft := deepcopy(new))
+        draft.number = 0
     return Changed(changed(app).changes, tuple(records), _past_retention([new, *earlier]))
 
 

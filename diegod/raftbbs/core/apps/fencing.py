@@ -9,7 +9,6 @@ from diegod.models.network.workload_names import name_of
 from diegod.raftbbs.core.apps.locks import cancellations, locked_app
 from diegod.raftbbs.core.apps.rollouts import with_write_recorded
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, changed
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.record_kind import CommandRule
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import App, DesiredLrp, Task
@@ -18,9 +17,9 @@ from diegod.v1.record_pb2 import App, DesiredLrp, Task
 def fenced(
     view: View, rule: CommandRule, body: Any, token: int, context: CommandContext
 ) -> Decision:
-    """Decide a command that has an `app_lock_token`. Members of format 3 ignore the token."""
+    """Decide a command that has an `app_lock_token`."""
     workload = _workload(view, body)
-    if workload is None or view.cluster_format() < FORMAT_4:
+    if workload is None:
         return rule.decide(view, body, context)
     if not workload.app:
         why = f"app_lock_token is set, but {name_of(workload)} does not belong to an app"

@@ -22,7 +22,6 @@ from diegod.raftbbs.core.decision import (
     changed,
     removed,
 )
-from diegod.raftbbs.core.formats import FORMAT_6
 from diegod.raftbbs.core.lrps import desired
 from diegod.raftbbs.core.record_kind import BBS, USER, CommandRule, RecordKind
 from diegod.raftbbs.core.resources.scoped_names import lrp_in
@@ -98,6 +97,5 @@ KIND = RecordKind(
     message=GitConnection,
     key=lambda connection: app_key(connection.domain, connection.app),
     key_fields=("connection.domain", "connection.app"),
-    from_format=FORMAT_6,
     commands={"save_git_connection": CommandRule(USER, save, other_roles=(BBS,))},
 )

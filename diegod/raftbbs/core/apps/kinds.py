@@ -5,7 +5,6 @@ from typing import Any
 from diegod.models.lifecycle.apps import app_key
 from diegod.raftbbs.core.apps import deployments, locks, removal
 from diegod.raftbbs.core.apps.records import find_app, release_key
-from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.record_kind import BRAIN, USER, Carried, CommandRule, RecordKind
 from diegod.raftbbs.core.view import Opening, View
 from diegod.v1.app_pb2 import Release
@@ -28,7 +27,6 @@ APP_KIND = RecordKind(
     message=App,
     key=lambda app: app_key(app.domain, app.name),
     key_fields=("domain", "name"),
-    from_format=FORMAT_4,
     watched=True,
     guid_fields=("name",),
     on_new_epoch=_unlock,
@@ -46,7 +44,7 @@ APP_KIND = RecordKind(
         ),
         "expire_app_lock": CommandRule(BRAIN, locks.expire, retry=_app),
         "expire_app": CommandRule(BRAIN, removal.expire, retry=_app),
-        "settle_release": CommandRule(BRAIN, deployments.settle, retry=_app, from_format=FORMAT_6),
+        "settle_release": CommandRule(BRAIN, deployments.settle, retry=_app),
     },
 )
 
@@ -56,7 +54,6 @@ RELEASE_KIND = RecordKind(
     message=Release,
     key=lambda release: release_key(release.domain, release.app, release.number),
     key_fields=("domain", "name"),
-    from_format=FORMAT_4,
     commands={
         "add_release": CommandRule(USER, deployments.add_release),
         "finish_release": CommandRule(USER, deployments.finish_release),

@@ -1,7 +1,7 @@
 """Checks the `app` field of a task or an LRP that is desired.
 
 The app need not exist, so that an exported definition can be applied to another cluster. A later
-push of that app adopts the LRP. No row has the field before cluster format 4.
+push of that app adopts the LRP.
 """
 
 from diegod.models.errors import Reason

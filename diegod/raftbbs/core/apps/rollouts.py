@@ -124,7 +124,7 @@ def _restored(
     for old in release.changed_in_place:
         if old.process_guid == lrp.process_guid and target is not None:
             target.scheduling.CopyFrom(versions.scheduling_fields(old))
-            versions.go_back(view, lrp, target)
+            versions.go_back(lrp, target)
             routes.drop_taken_routes(view, lrp, context)
             definition = old.definition.SerializeToString(deterministic=True)
             return changed(lrp, definition, versions=versions.updated_current_version(view, lrp))

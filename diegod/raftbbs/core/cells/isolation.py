@@ -16,7 +16,6 @@ from diegod.models.network.enforcement import (
 from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.cluster.isolation_default import isolating_members
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import Cell, Domain, NetworkNode
@@ -66,8 +65,7 @@ def with_isolation_block(view: View, cell: Cell, *, is_required: bool) -> Cell:
 
 
 def update_isolation_block(view: View, cell: Cell) -> None:
-    if view.cluster_format() >= FORMAT_4:
-        cell.CopyFrom(with_isolation_block(view, cell, is_required=isolates_any(view)))
+    cell.CopyFrom(with_isolation_block(view, cell, is_required=isolates_any(view)))
 
 
 def review_cell(view: View, command: c.ReviewCellIsolation, context: CommandContext) -> Decision:

@@ -4,7 +4,6 @@ from typing import Any
 
 from diegod.models.timestamps import nanoseconds, stamp
 from diegod.raftbbs.core.cells import control, isolation, registration
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.record_kind import BBS, CELL, USER, Carried, CommandRule, RecordKind
 from diegod.raftbbs.core.view import Opening, View
 from diegod.v1.record_pb2 import Cell
@@ -37,10 +36,10 @@ KIND = RecordKind(
         "register_cell": CommandRule(
             CELL, registration.register_cell, retry=lambda view, command: _cell(view, command.cell)
         ),
-        "report_leaving": CommandRule(CELL, registration.report_leaving, from_format=FORMAT_3),
-        "report_pulls": CommandRule(CELL, registration.report_pulls, from_format=FORMAT_3),
+        "report_leaving": CommandRule(CELL, registration.report_leaving),
+        "report_pulls": CommandRule(CELL, registration.report_pulls),
         "expire_cell": CommandRule(BBS, registration.expire_cell),
         "control_cell": CommandRule(USER, control.control, retry=_cell),
-        "review_cell_isolation": CommandRule(BBS, isolation.review_cell, from_format=FORMAT_4),
+        "review_cell_isolation": CommandRule(BBS, isolation.review_cell),
     },
 )

@@ -10,7 +10,6 @@ from diegod.models.network.subnet_allotment import Allotment, SpanUsage, allot_s
 from diegod.models.timestamps import NS_PER_S, nanoseconds, set_stamp
 from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.decision import Changed, Decision, RowChange, Unchanged
-from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.record_kind import BBS, Carried, CommandRule, RecordKind
 from diegod.raftbbs.core.view import CommandContext, Opening, View
 from diegod.v1.record_pb2 import Change, ContainerSubnet, NetworkNode
@@ -42,7 +41,7 @@ def join(view: View, command: c.JoinNetwork, context: CommandContext) -> Decisio
     routed = {(each.backend, each.allotted) for each in earlier.subnets} if earlier else set()
     for subnet, allotment in zip(node.subnets, allotments, strict=True):
         is_routed = (subnet.backend, subnet.subnet) in routed
-        if is_routed and not allotment.subnet and view.cluster_format() >= FORMAT_6:
+        if is_routed and not allotment.subnet:
             subnet.allotted = subnet.subnet  # no subnet is free, and most peers reach this one
             continue
         subnet.allotted = allotment.subnet
@@ -102,7 +101,6 @@ KIND = RecordKind(
     message=NetworkNode,
     key=lambda node: node.cell_id,
     key_fields=("node.cell_id",),
-    from_format=FORMAT_4,
     watched=True,
     on_new_epoch=_on_new_epoch,
     commands={"join_network": CommandRule(BBS, join)},

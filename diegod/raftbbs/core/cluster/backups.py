@@ -12,7 +12,6 @@ from diegod.models.backups.volumes import destination_id
 from diegod.models.errors import Reason
 from diegod.models.settings.table import setting_key
 from diegod.raftbbs.core.decision import Decision, RecordsKept, Refused
-from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_5
 from diegod.raftbbs.core.record_kind import BBS, CELL, USER, CommandRule, RecordKind
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.backup_pb2 import RepositoryState, StoreKey
@@ -45,8 +44,7 @@ def set_up(view: View, command: c.SetUpBackups, context: CommandContext) -> Deci
         if command.destination.address != stored.destination.address:
             stored.ClearField("state")
             del stored.repositories[:]
-        if view.cluster_format() >= FORMAT_5:
-            stored.set_up_at_ns = context.at_ns
+        stored.set_up_at_ns = context.at_ns
         stored.destination.CopyFrom(command.destination)
         stored.is_scheduled = True
     stored.destination.password = password
@@ -125,15 +123,14 @@ KIND = RecordKind(
     message=c.StoredBackups,
     key=lambda record: _KEY,
     key_fields=(),
-    from_format=FORMAT_4,
     commands={
         "set_up_backups": CommandRule(USER, set_up),
         "turn_off_backups": CommandRule(USER, turn_off),
         "remove_backups": CommandRule(USER, audit, deduplicated=False),
-        "run_backup": CommandRule(USER, audit, from_format=FORMAT_5, deduplicated=False),
+        "run_backup": CommandRule(USER, audit, deduplicated=False),
         "export_recovery_file": CommandRule(USER, export_file, deduplicated=False),
         "confirm_recovery_file": CommandRule(USER, confirm_file),
         "report_backup": CommandRule(BBS, report),
-        "report_repository": CommandRule(CELL, report_repository, from_format=FORMAT_5),
+        "report_repository": CommandRule(CELL, report_repository),
     },
 )

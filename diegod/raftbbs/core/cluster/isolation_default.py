@@ -9,7 +9,6 @@ from collections.abc import Collection
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.core.decision import Changed, Decision, RecordsKept, changed, created
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.record_kind import BBS, CommandRule, RecordKind
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import Domain
@@ -55,6 +54,5 @@ KIND = RecordKind(
     message=c.StoredIsolationDefault,
     key=lambda record: _KEY,
     key_fields=(),
-    from_format=FORMAT_4,
     commands={"set_isolation_default": CommandRule(BBS, set_default)},
 )

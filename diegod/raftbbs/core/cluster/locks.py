@@ -7,7 +7,6 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.errors import Reason
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created
-from diegod.raftbbs.core.formats import FORMAT_3
 from diegod.raftbbs.core.guards import lock_held, not_found
 from diegod.raftbbs.core.record_kind import BBS, BRAIN, Carried, CommandRule, RecordKind
 from diegod.raftbbs.core.view import CommandContext, Opening, View
@@ -89,6 +88,6 @@ KIND = RecordKind(
         ),
         "expire_lock": CommandRule(BBS, expire_lock),
         "release_lock": CommandRule(BRAIN, release_lock),
-        "tell_alerts": CommandRule(BRAIN, tell_alerts, from_format=FORMAT_3),
+        "tell_alerts": CommandRule(BRAIN, tell_alerts),
     },
 )

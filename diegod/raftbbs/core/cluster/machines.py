@@ -10,7 +10,6 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Decision, RecordRemoved, RecordsKept, Refused
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import (
     JOIN,
@@ -105,7 +104,7 @@ def save_authority(view: View, command: c.SaveAuthority, context: CommandContext
     if known is None:
         return RecordsKept((stored,), context.revision)
     is_only_ca = known.certificate == stored.certificate and not known.former_certificate
-    if command.revoke_previous and view.cluster_format() >= FORMAT_4 and not is_only_ca:
+    if command.revoke_previous and not is_only_ca:
         own_id = command.caller_certificate_id  # the new CA has issued it
         revoked = [e for e in revoke_all(view, None, context) if e.credential_id != own_id]
         return RecordsKept((stored, *revoked), context.revision, forgotten=tuple(view.tokens()))
@@ -152,7 +151,6 @@ TOKEN_KIND = RecordKind(
     message=c.StoredToken,
     key=lambda stored: stored.token.token_id,
     key_fields=("token_id",),
-    from_format=FORMAT_3,
     commands={
         "save_token": CommandRule(USER, save_token, deduplicated=False),
         "remove_token": CommandRule(USER, remove_token),
@@ -168,7 +166,6 @@ AUTHORITY_KIND = RecordKind(
     message=c.StoredAuthority,
     key=lambda stored: AUTHORITY_KEY,
     key_fields=(),
-    from_format=FORMAT_3,
     commands={"save_authority": CommandRule(USER, save_authority)},
 )
 
@@ -177,6 +174,5 @@ REMOVED_MACHINE_KIND = RecordKind(
     message=RemovedMachine,
     key=lambda machine: machine.node_id,
     key_fields=(),
-    from_format=FORMAT_3,
     commands={"remove_machine": CommandRule(USER, remove_machine)},
 )

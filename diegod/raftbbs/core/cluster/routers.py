@@ -6,7 +6,6 @@ machine, or when its cell starts without a router.
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.raftbbs.core.decision import Decision, RecordsKept
-from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_5
 from diegod.raftbbs.core.record_kind import CELL, ROUTER, CommandRule, RecordKind
 from diegod.raftbbs.core.view import CommandContext, View
 
@@ -21,7 +20,7 @@ def register(view: View, command: c.RegisterRouter, context: CommandContext) -> 
         domain=command.hosts_domain,
         http_ports=command.http_ports,
         ip=command.ip,
-        addresses=command.addresses if view.cluster_format() >= FORMAT_5 else (),
+        addresses=command.addresses,
     )
     return RecordsKept((router,), context.revision)
 
@@ -31,6 +30,5 @@ KIND = RecordKind(
     message=c.StoredRouter,
     key=lambda router: router.node_id,
     key_fields=(),
-    from_format=FORMAT_4,
     commands={"register_router": CommandRule(ROUTER, register, other_roles=(CELL,))},
 )

@@ -4,6 +4,8 @@ It sees decisions instead of requests, so no command can bypass it, and a record
 transaction as its parts.
 """
 
+from collections.abc import Iterator
+
 from diegod.internal.v1.command_pb2 import StoredSecret
 from diegod.models.databases import names
 from diegod.models.databases.admission import removal_problem, server_problem
@@ -24,7 +26,6 @@ from diegod.raftbbs.core.databases import lookup
 from diegod.raftbbs.core.decision import (
     Changed,
     Decision,
-    FormatRaised,
     Record,
     RecordRemoved,
     RecordsKept,
@@ -33,7 +34,6 @@ from diegod.raftbbs.core.decision import (
     RowChange,
     Unchanged,
 )
-from diegod.raftbbs.core.formats import FORMAT_7
 from diegod.raftbbs.core.record_kind import USER
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.database_pb2 import Database
@@ -46,15 +46,21 @@ def with_databases(view: View, decision: Decision, context: CommandContext) -> D
         case Changed() | RecordsKept():
             return _with_followed(view, decision, context)
         case RecordRemoved(record=StoredSecret() as secret) if key := _owner(secret, view):
-            record = view.get(Database, lookup.database_key(*key))
+            record = lookup.stored_database(view, *key)
             return decision._replace(dependents=(record,)) if record else decision
-        case FormatRaised(cluster_format=raised) if raised == FORMAT_7:
-            records = (*lookup.stored_databases(view),)
-            for each in records:
-                parts = lookup.parts_of(view, each)
-                _follow_members(view, each, parts, parts, [], context)
-            return decision._replace(records=records)
     return decision
+
+
+def missing_records(view: View, at_ns: int) -> Iterator[Database]:
+    """Yield a record for each database that has only its parts, as before format 7."""
+    for stored in view.scan(StoredSecret):
+        secret = stored.versions[-1].secret
+        name = name_in(secret)
+        if data_format_of(secret) and not lookup.stored_database(view, secret.domain, name):
+            parts = lookup.stored_parts(view, secret)
+            record = new_record(parts)
+            _follow_members(view, record, parts, parts, [], at_ns)
+            yield record
 
 
 def _with_followed(
@@ -63,7 +69,7 @@ def _with_followed(
     rows = decision.changes if isinstance(decision, Changed) else ()
     written = (*(each.row for each in rows), *decision.records)
     keys = dict.fromkeys(filter(None, (_owner(each, view) for each in written)))
-    if not keys or view.cluster_format() < FORMAT_7:
+    if not keys:
         return decision
     records = []
     for key in keys:
@@ -85,8 +91,8 @@ def _with_followed(
                 return other
             after = _changed(view, after, change)
         new = followed(record, before, after, stamp(context.at_ns), context.by)
-        _follow_members(view, new, before, after, changes, context)
-        if new != view.get(Database, lookup.database_key(*key)):
+        _follow_members(view, new, before, after, changes, context.at_ns)
+        if new != lookup.stored_database(view, *key):
             records.append(new)
     return decision._replace(records=(*records, *decision.records))
 
@@ -97,7 +103,7 @@ def _follow_members(
     before: StoredParts,
     after: StoredParts,
     changes: list[RowChange],
-    context: CommandContext,
+    at_ns: int,
 ) -> None:
     if after.server is None or not after.has_members:
         record.ClearField("primary")
@@ -110,7 +116,7 @@ def _follow_members(
                 del rows[row.instance_guid]
     if before.server and before.server.stopped:  # the time without a primary starts again
         record.primary.ClearField("lost_at")
-    follow_primary(record, rows.values(), stamp(context.at_ns))
+    follow_primary(record, rows.values(), stamp(at_ns))
 
 
 def _owner(part: Row | Record, view: View) -> tuple[str, str] | None:
@@ -147,7 +153,7 @@ def _objection(
     """Return the decision that replaces a user's harmful change."""
     row = change.row
     if isinstance(row, TaskSchedule) and change.task_definition and not row.steps:
-        # `db create` and `db recover` of 0.5 store the schedule again, and must still succeed.
+        # A client with older tools must not downgrade the trial, but its command must succeed.
         version = tools_version(TaskDefinition.FromString(change.task_definition))
         stored = view.task_schedule(row.name)
         return Unchanged(stored) if stored and 0 < version < record.tools_version else None

@@ -6,7 +6,6 @@ from diegod.models.databases.records import followed, set_configuration, set_ope
 from diegod.models.timestamps import nanoseconds, stamp
 from diegod.raftbbs.core.databases.lookup import database_key, parts_of, stored_database
 from diegod.raftbbs.core.decision import Decision, RecordsKept
-from diegod.raftbbs.core.formats import FORMAT_7
 from diegod.raftbbs.core.guards import not_found, on_another_cell
 from diegod.raftbbs.core.record_kind import CELL, USER, CommandRule, RecordKind
 from diegod.raftbbs.core.view import CommandContext, View
@@ -35,7 +34,7 @@ def update(view: View, command: c.UpdateDatabase, context: CommandContext) -> De
 
 def report_withdrawal(view: View, command: c.ReportWithdrawal, context: CommandContext) -> Decision:
     """Record the cause of the last failover, which only the new primary's cell can know."""
-    record = view.get(Database, database_key(command.domain, command.name))
+    record = stored_database(view, command.domain, command.name)
     if record is None or not record.failovers or command.cause not in WITHDRAWALS:
         return not_found("failover of database", command.name)
     if (last := record.failovers[-1]).to_cell_id != context.caller_id:
@@ -49,7 +48,6 @@ KIND = RecordKind(
     message=Database,
     key=lambda database: database_key(database.domain, database.name),
     key_fields=("domain", "name"),
-    from_format=FORMAT_7,
     commands={
         "update_database": CommandRule(USER, update),
         "report_withdrawal": CommandRule(CELL, report_withdrawal),

@@ -1,11 +1,9 @@
 """Reads a database's record and its parts."""
 
-from collections.abc import Iterator
-
 from diegod.database_tools.layout import READER_PREFIX
 from diegod.internal.v1.command_pb2 import StoredSecret
 from diegod.models.databases.names import WRITER_PREFIX, binding_secret, secret_name, volume_name
-from diegod.models.databases.records import StoredParts, data_format_of, name_in, new_record
+from diegod.models.databases.records import StoredParts, name_in
 from diegod.models.definitions.built_images import built_reference
 from diegod.models.network.workload_names import name_of
 from diegod.raftbbs.core.apps import records as apps
@@ -23,21 +21,7 @@ def database_key(domain: str, name: str) -> str:
 
 
 def stored_database(view: View, domain: str, name: str) -> Database | None:
-    """Return a database's record. One that format 6 has stored is derived from its parts."""
-    if record := view.get(Database, database_key(domain, name)):
-        return record
-    stored = view.secret(domain, secret_name(name))
-    if stored is None or not data_format_of(secret := stored.versions[-1].secret):
-        return None
-    return new_record(stored_parts(view, secret))
-
-
-def stored_databases(view: View) -> Iterator[Database]:
-    """Yield the record of each database. This reads all secrets."""
-    for stored in view.scan(StoredSecret):
-        secret = stored.versions[-1].secret
-        if (name := name_in(secret)) and (record := stored_database(view, secret.domain, name)):
-            yield record
+    return view.get(Database, database_key(domain, name))
 
 
 def parts_of(view: View, record: Database) -> StoredParts:

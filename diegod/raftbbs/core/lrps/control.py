@@ -12,13 +12,14 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.databases.members import change_problem
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import rollout_lifecycle
+from diegod.models.lifecycle.canaries import revision_with_share
 from diegod.models.replication.mounts import combination_problem
 from diegod.models.timestamps import set_stamp, stamp
 from diegod.models.validation.defaults import value_of
 from diegod.raftbbs.core.apps.records import find_app
 from diegod.raftbbs.core.apps.schedules import pause_changes
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, RowChange, Unchanged, changed
-from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_8
+from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.lrps import routes, versions, waiting
 from diegod.raftbbs.core.lrps.desired import being_removed, unexpected
@@ -60,8 +61,6 @@ def _stop(asked: _ControlRequest) -> Decision:
 def _start(asked: _ControlRequest) -> Decision:
     """Start an LRP. Finished instances are removed, so the brain creates them again."""
     decision = _set_stopped(asked, False)
-    if asked.view.cluster_format() < FORMAT_4:
-        return decision
     rows = asked.view.instances(asked.desired.process_guid)
     removals = [RowChange(Change.REMOVED, row) for row in rows if row.finished]
     writes = decision if isinstance(decision, Changed) else changed(asked.desired)
@@ -76,6 +75,7 @@ def _set_stopped(asked: _ControlRequest, stopped: bool) -> Decision:
     desired.scaled_revision = asked.context.revision
     if not stopped and desired.rollout.state != Rollout.DONE:  # the rollout's deadline restarts
         desired.rollout.began_at.CopyFrom(stamp(asked.context.at_ns))
+        # For 0.6 only: the check of the format. Its members retain the rollback target.
         if asked.view.cluster_format() >= FORMAT_8 and _has_finished_release(asked.view, desired):
             # An automatic rollback would leave the app's other LRPs on the new release.
             versions.begin_rollout(desired, desired.definition_revision, asked.context)
@@ -112,7 +112,7 @@ def restarted(view: View, desired: DesiredLrp, context: CommandContext) -> Chang
     definition = view.lrp_definition(desired.process_guid, desired.definition_revision)
     past, stable = versions.history(view, desired), versions.stable_before(desired)
     present = versions.version_of(past, desired.definition_revision)
-    abandoned = versions.abandoned_revision(view, desired)
+    abandoned = revision_with_share(desired)
     desired.definition_revision = context.revision
     versions.begin_rollout(desired, stable, context, abandoned)
     entries = versions.next_version(
@@ -137,9 +137,9 @@ def _roll_back(asked: _ControlRequest) -> Decision:
     if target.definition_revision == desired.definition_revision:
         return changed(desired) if had_waiting else Unchanged(desired)
     stable, priority = versions.stable_before(desired), value_of(desired.needs, "priority")
-    abandoned = versions.abandoned_revision(asked.view, desired)
+    abandoned = revision_with_share(desired)
     networks = [*desired.networks]
-    versions.go_back(asked.view, desired, target)
+    versions.go_back(desired, target)
     refusal = restrict_rollback(asked.view, desired, priority, networks, asked.context)
     why = combination_problem(desired.needs.volumes, asked.view.volume)
     if not refusal and (why := why or change_problem(desired, asked.view.volume)):
@@ -148,9 +148,8 @@ def _roll_back(asked: _ControlRequest) -> Decision:
         return refusal
     routes.drop_taken_routes(asked.view, desired, asked.context)
     versions.begin_rollout(desired, stable, asked.context, abandoned)
-    if asked.view.cluster_format() >= FORMAT_4:
-        # The version that is rolled back must not keep receiving most requests until a promotion.
-        desired.rollout.promoted = desired.update.HasField("canary_percent")
+    # The version that is rolled back must not keep receiving most requests until a promotion.
+    desired.rollout.promoted = desired.update.HasField("canary_percent")
     entries = versions.next_version(desired, past, asked.context, copy_of=target.version)
     return changed(desired, versions=entries)
 

@@ -10,12 +10,12 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.databases.members import change_problem
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.autoscaling import bounds_text, instances_after_desire, within_bounds
+from diegod.models.lifecycle.canaries import revision_with_share
 from diegod.models.network.moved_routes import carry_moves, record_move
 from diegod.models.network.traffic_rules import lost_moved_routes
 from diegod.models.timestamps import nanoseconds, set_stamp
 from diegod.raftbbs.core.apps.membership import check_lrp_app
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created, removed
-from diegod.raftbbs.core.formats import FORMAT_4, supports_health
 from diegod.raftbbs.core.guards import not_found, stale_row
 from diegod.raftbbs.core.lrps import routes, versions, virtual_addresses, waiting
 from diegod.raftbbs.core.resources import owners
@@ -39,7 +39,7 @@ def desire(view: View, command: c.DesireLrp, context: CommandContext) -> Decisio
         return refusal
     if refusal := routes.taken(view, new) or owners.taken_names(view, old, new, context):
         return refusal
-    if _is_autoscaled(view, new):
+    if new.HasField("autoscale"):
         new.instances = instances_after_desire(old, new)
     if why := change_problem(new, view.volume):
         return Refused(Reason.RESOURCE_CONFLICT, why)
@@ -60,9 +60,11 @@ def desire(view: View, command: c.DesireLrp, context: CommandContext) -> Decisio
     _carry_over(old, new, context)
     had_waiting = old.HasField("waiting")  # the request reverts to the current definition
     # Routes can differ for the same definition, because some may have become free.
-    as_before = old.instances == new.instances and old.routes == new.routes
-    if view.cluster_format() >= FORMAT_4 and old.autoscale != new.autoscale:
-        as_before = False
+    as_before = (
+        old.instances == new.instances
+        and old.routes == new.routes
+        and old.autoscale == new.autoscale
+    )
     if same and as_before and not had_waiting and not virtual_addresses.is_due(view, new):
         return Unchanged(old)
     virtual_addresses.allot(view, new)
@@ -104,10 +106,9 @@ def _rolled_out(
     _carry_over(old, new, context)
     virtual_addresses.allot(view, new)
     past = versions.history(view, old)
-    abandoned = versions.abandoned_revision(view, old)
+    abandoned = revision_with_share(old)
     versions.begin_rollout(new, versions.stable_before(old), context, abandoned)
-    if supports_health(view):
-        new.rollout.way_back_revision = new.rollout.stable_definition_revision
+    new.rollout.way_back_revision = new.rollout.stable_definition_revision
     entries = versions.next_version(new, past, context)
     return changed(new, definition, versions=entries)
 
@@ -126,7 +127,7 @@ def scale(view: View, command: c.ScaleLrp, context: CommandContext) -> Decision:
             f"{desired.process_guid} cannot be scaled: its mode is GLOBAL, so it runs one instance "
             "on every eligible cell",
         )
-    if _is_autoscaled(view, desired) and (refusal := outside_bounds(desired, command.instances)):
+    if desired.HasField("autoscale") and (refusal := outside_bounds(desired, command.instances)):
         return refusal
     counted = [desired, desired.waiting.desired] if desired.HasField("waiting") else [desired]
     if all(each.instances == command.instances for each in counted):
@@ -216,14 +217,6 @@ def outside_bounds(desired: DesiredLrp, instances: int) -> Refused | None:
         f"{bounds_text(desired.autoscale)} instances. Change the bounds with --min-instances and "
         "--max-instances, or disable autoscaling with --no-autoscale",
     )
-
-
-def _is_autoscaled(view: View, row: DesiredLrp) -> bool:
-    """Whether the LRP has an effective autoscaling policy.
-
-    A leader of format 3 stores a policy as an unknown field, and its members ignore it.
-    """
-    return row.HasField("autoscale") and view.cluster_format() >= FORMAT_4
 
 
 def _created(view: View, new: DesiredLrp, definition: bytes, context: CommandContext) -> Decision:

@@ -18,7 +18,6 @@ from diegod.raftbbs.core.decision import (
     changed,
     removed,
 )
-from diegod.raftbbs.core.formats import FORMAT_4, supports_health
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.lrps.desired import being_removed
 from diegod.raftbbs.core.lrps.instance_rows import (
@@ -30,7 +29,6 @@ from diegod.raftbbs.core.lrps.instance_rows import (
     retirement_rejection,
 )
 from diegod.raftbbs.core.view import CommandContext, View
-from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Cell, Change
 
 
@@ -72,14 +70,8 @@ def evacuate(view: View, command: c.EvacuateInstance, context: CommandContext) -
     )
     if row is None or refusal:
         return refusal or not_found("instance", command.instance_guid)
-    if supports_health(view):
-        row.makes_way_for = command.makes_way_for
-        row.for_balance = command.for_balance
-    elif command.for_balance:
-        return Refused(
-            Reason.RESOURCE_CONFLICT,
-            "rebalancing requires cluster format 3: upgrade every BBS member first",
-        )
+    row.makes_way_for = command.makes_way_for
+    row.for_balance = command.for_balance
     return _evacuating(view, row)
 
 
@@ -126,10 +118,7 @@ def retire_index(view: View, command: c.RetireIndex, context: CommandContext) ->
         return _cell_missing(row)
     if row.stopping:
         return Unchanged(row)
-    may_overlap = starts_first(desired) or (
-        desired.mode == LrpDefinition.GLOBAL and not supports_health(view)
-    )
-    if row.state == ActualLrp.RUNNING and may_overlap:
+    if row.state == ActualLrp.RUNNING and starts_first(desired):
         return _evacuating(view, row)
     return _stopping(view, row)
 
@@ -170,10 +159,8 @@ def _stopping(view: View, row: ActualLrp) -> Decision:
 
 def _mark_stopping(view: View, row: ActualLrp) -> None:
     row.stopping = True
-    if supports_health(view):
-        row.routable = False
-    if view.cluster_format() >= FORMAT_4:
-        row.may_finish_requests = may_finish_requests(row, view.desired_lrp(row.process_guid))
+    row.routable = False
+    row.may_finish_requests = may_finish_requests(row, view.desired_lrp(row.process_guid))
 
 
 def _restore_ordinary(view: View, row: ActualLrp) -> Decision:

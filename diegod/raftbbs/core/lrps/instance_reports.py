@@ -21,7 +21,6 @@ from diegod.raftbbs.core.decision import (
     changed,
     removed,
 )
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_7, supports_health
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.lrps.instance_rows import (
     held_by_caller,
@@ -88,15 +87,8 @@ def start(view: View, command: c.StartInstance, context: CommandContext) -> Deci
         return refusal or not_found("instance", command.instance_guid)
     if refusal := illegal(row, "start_instance") or _has_been_replaced(view, row):
         return refusal
-    if not supports_health(view):
-        command.ClearField("unhealthy_reason")
-        command.ClearField("unready_reason")
-    elif row.stopping:
+    if row.stopping:
         command.routable = False
-    if view.cluster_format() < FORMAT_4:
-        command.ClearField("health")
-        command.ClearField("health_reason")
-        command.ClearField("listening")
     if _is_unchanged(row, command):
         return Unchanged(row)
     if row.state != ActualLrp.RUNNING:
@@ -104,7 +96,7 @@ def start(view: View, command: c.StartInstance, context: CommandContext) -> Deci
         set_stamp(row.since, context.at_ns)
     row.net_info.CopyFrom(command.net_info)
     is_new_primary = command.routable and not row.routable and is_database_member(row)
-    if is_new_primary and view.cluster_format() >= FORMAT_7:
+    if is_new_primary:
         row.ready_revision = context.revision
     row.routable = command.routable
     row.unhealthy_reason = shortened(command.unhealthy_reason)
@@ -135,11 +127,12 @@ def crash(view: View, command: c.CrashInstance, context: CommandContext) -> Deci
         return _finished(view, row, command.crash_reason, context)
     if row.stopping or row.presence != ActualLrp.ORDINARY:
         return removed(row)
-    if command.host_shut_down and supports_health(view):
+    if command.host_shut_down:
         return recreate_unclaimed(view, row, context)
     is_failure = on_success == CrashPolicy.CRASH
-    summary = command.crash_summary if view.cluster_format() >= FORMAT_7 else ""
-    return _crashed(view, row, command.crash_reason, context, summary, is_failure=is_failure)
+    return _crashed(
+        view, row, command.crash_reason, context, command.crash_summary, is_failure=is_failure
+    )
 
 
 def remove(view: View, command: c.RemoveInstance, context: CommandContext) -> Decision:
@@ -166,7 +159,7 @@ def reject(view: View, command: c.RejectInstance, context: CommandContext) -> De
         return refusal
     if row.stopping or row.presence != ActualLrp.ORDINARY:  # it has or will get a replacement
         return removed(row)
-    if command.no_room and view.cluster_format() >= FORMAT_3:  # not the instance's fault
+    if command.no_room:  # not the instance's fault
         row.placement_error = shortened(command.rejection_reason)
         row.placement_obstacle = PlacementObstacle.NO_ROOM
         return recreate_unclaimed(view, row, context)
@@ -179,7 +172,7 @@ def reject(view: View, command: c.RejectInstance, context: CommandContext) -> De
 
 def _on_success(view: View, row: ActualLrp) -> CrashPolicy.OnSuccess.ValueType:
     desired = view.desired_lrp(row.process_guid)
-    if desired is None or view.cluster_format() < FORMAT_4:
+    if desired is None:
         return CrashPolicy.CRASH
     return desired.crash_policy.on_success
 
@@ -215,12 +208,7 @@ def _crashed(
 ) -> Decision:
     was_running = row.state == ActualLrp.RUNNING
     forgiven = was_running and _ran_long_enough(view, row, context)
-    if (
-        is_failure
-        and was_running
-        and supports_health(view)
-        and _passed_min_healthy(view, row, context)
-    ):
+    if is_failure and was_running and _passed_min_healthy(view, row, context):
         set_stamp(row.failed_at, context.at_ns)
     row.crash_count = 1 if forgiven else row.crash_count + 1
     row.crash_reason, row.crash_summary = shortened(reason), shortened(summary)

@@ -4,14 +4,11 @@ Each placement has its own instance guid. An instance that permanently leaves it
 one, and reports about the old guid are rejected.
 """
 
-from collections.abc import Sequence
-
 from diegod.models.definitions.volume_locations import is_quiescing
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import actual_lrp_lifecycle, retirement
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Changed, Refused, removed, renewed
-from diegod.raftbbs.core.formats import FORMAT_4, supports_health
 from diegod.raftbbs.core.guards import not_found, on_another_cell, stale_row
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -74,7 +71,7 @@ def recreate_unclaimed(view: View, old: ActualLrp, context: CommandContext) -> C
     new.crash_reason, new.crash_summary = old.crash_reason, old.crash_summary
     new.placement_error = old.placement_error
     new.placement_obstacle = old.placement_obstacle
-    if old.crash_count and supports_health(view):
+    if old.crash_count:
         new.crashed_on_cell_ids.extend(_crash_cells(old))
     return renewed(old, new)
 
@@ -167,42 +164,7 @@ def retirement_rejection(
     if row.needs.volumes and is_quiescing(row.needs, row.index, view.volume):
         return None
     of_index = view.instances_at(row.process_guid, row.index)
-    if not supports_health(view):
-        asked = _rows_to_check_in_format_2(row, desired, of_index)
-        if asked is None:
-            return None
-        of_index = asked
-    if desired is not None and desired.update.allow_standbys and view.cluster_format() < FORMAT_4:
-        desired = _without_standbys(desired)
     found = retirement.may_stop(row, desired, of_index, view.cell, context.at_ns)
     if found.granted:
         return None
     return Refused(Reason.RESOURCE_CONFLICT, f"{named(row)} cannot be stopped yet: {found.why}")
-
-
-def _without_standbys(desired: DesiredLrp) -> DesiredLrp:
-    """Return a copy with standbys disabled.
-
-    A leader of format 3 stores the field as an unknown one, and its members ignore it.
-    """
-    copy = DesiredLrp()
-    copy.CopyFrom(desired)
-    copy.update.allow_standbys = False
-    return copy
-
-
-def _rows_to_check_in_format_2(
-    row: ActualLrp, desired: DesiredLrp | None, of_index: Sequence[ActualLrp]
-) -> Sequence[ActualLrp] | None:
-    """Return the instances to check before retirement in format 2, or None to allow it.
-
-    In that format, an ordinary instance can always be stopped. Any other can be stopped once an
-    ordinary one is running, healthy or not.
-    """
-    if row.presence == ActualLrp.ORDINARY:
-        return None
-    for other in of_index:
-        is_ordinary = other.presence == ActualLrp.ORDINARY
-        if is_ordinary and other.state == ActualLrp.RUNNING and not other.stopping:
-            return None
-    return of_index

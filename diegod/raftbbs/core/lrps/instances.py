@@ -9,7 +9,6 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.decision import Decision, Refused, changed, created
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found, placeable_cell, stale_row, unsuitable_cell
 from diegod.raftbbs.core.lrps.desired import being_removed
 from diegod.raftbbs.core.lrps.instance_rows import (
@@ -68,8 +67,7 @@ def refuse(view: View, command: c.RefuseInstance, context: CommandContext) -> De
     if row is None or refusal:
         return refusal or not_found("instance", command.instance_guid)
     row.placement_error = shortened(command.placement_error)
-    if view.cluster_format() >= FORMAT_3:
-        row.placement_obstacle = command.obstacle
+    row.placement_obstacle = command.obstacle
     return changed(row)
 
 
@@ -86,7 +84,7 @@ def unclaim(view: View, command: c.UnclaimInstance, context: CommandContext) -> 
     row, refusal = repairable(view, command.instance_guid, command.row_revision, "unclaim_instance")
     if row is None or refusal:
         return refusal or not_found("instance", command.instance_guid)
-    if row.finished:  # a brain of an earlier release treats it as crashed
+    if row.finished:  # its state is CRASHED, but it must not restart
         return Refused(
             Reason.ACTUAL_LRP_CANNOT_BE_UNCLAIMED, f"instance {row.instance_guid} has finished"
         )
@@ -99,10 +97,7 @@ def _reject_second_writer(view: View, row: ActualLrp, cell_id: str) -> Refused |
     The cell may have returned with the instance that this one replaces. With shared storage, that
     also applies to other cells.
     """
-    if view.cluster_format() < FORMAT_4:
-        if view.cluster_format() < FORMAT_3 or not row.needs.volumes:
-            return None
-    elif not (row.needs.writes_host_path or any(use.written for use in row.needs.volumes)):
+    if not (row.needs.writes_host_path or any(use.written for use in row.needs.volumes)):
         return None  # a reader starts before the instance that it replaces stops
     cells = {cell_id}
     if any(use.written and _is_shared(view, use.volume) for use in row.needs.volumes):

@@ -3,7 +3,6 @@
 from typing import Any
 
 from diegod.models.timestamps import stamp
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.lrps import (
     adoption,
     autoscale,
@@ -59,16 +58,14 @@ DESIRED_KIND = RecordKind(
         "scale_lrp": CommandRule(USER, desired.scale, retry=_lrp),
         "remove_lrp": CommandRule(USER, desired.remove, retry=_lrp),
         "control_lrp": CommandRule(USER, control.control, retry=_lrp),
-        "move_routes": CommandRule(USER, route_moves.move, retry=_lrp, from_format=FORMAT_4),
+        "move_routes": CommandRule(USER, route_moves.move, retry=_lrp),
         "finish_rollout": CommandRule(BRAIN, rollouts.finish, retry=_lrp),
-        "release_version": CommandRule(BRAIN, desired.release, retry=_lrp, from_format=FORMAT_4),
-        "autoscale_lrp": CommandRule(BRAIN, autoscale.autoscale, retry=_lrp, from_format=FORMAT_4),
+        "release_version": CommandRule(BRAIN, desired.release, retry=_lrp),
+        "autoscale_lrp": CommandRule(BRAIN, autoscale.autoscale, retry=_lrp),
         "await_promotion": CommandRule(BRAIN, rollouts.await_promotion, retry=_lrp),
         "fail_rollout": CommandRule(BRAIN, rollouts.fail, retry=_lrp),
         "forget_lrp": CommandRule(BRAIN, desired.forget, retry=_lrp),
-        "address_lrp": CommandRule(
-            BBS, virtual_addresses.address, retry=_lrp, from_format=FORMAT_3
-        ),
+        "address_lrp": CommandRule(BBS, virtual_addresses.address, retry=_lrp),
     },
 )
 
@@ -101,9 +98,7 @@ ACTUAL_KIND = RecordKind(
         "reinstate_instance": CommandRule(BRAIN, instance_presence.reinstate, retry=_instance),
         "retire_instance": CommandRule(BRAIN, instance_presence.retire, retry=_instance),
         "claim_instance": CommandRule(CELL, instance_reports.claim, retry=_instance),
-        "report_address": CommandRule(
-            CELL, instance_reports.report_address, retry=_instance, from_format=FORMAT_4
-        ),
+        "report_address": CommandRule(CELL, instance_reports.report_address, retry=_instance),
         "start_instance": CommandRule(CELL, instance_reports.start, retry=_instance),
         "crash_instance": CommandRule(CELL, instance_reports.crash, retry=_instance),
         "remove_instance": CommandRule(CELL, instance_reports.remove, retry=_instance),

@@ -1,7 +1,7 @@
 """The rule that a host name with TLS passthrough belongs to one LRP, with all of its paths.
 
 A router cannot read the path of a connection that it does not decrypt, so the path routes of
-another LRP would never receive an HTTPS request. Passthrough needs cluster format 4.
+another LRP would never receive an HTTPS request.
 """
 
 from collections.abc import Iterator, Mapping
@@ -11,7 +11,6 @@ from diegod.models.network import claims
 from diegod.models.network.routes import http_claim
 from diegod.models.network.workload_names import name_of
 from diegod.raftbbs.core.decision import Refused
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.view import View
 from diegod.v1.definition_pb2 import HttpRoute
 from diegod.v1.record_pb2 import DesiredLrp
@@ -40,8 +39,6 @@ def conflicts(
     view: View, desired: DesiredLrp, unwritten: Mapping[str, DesiredLrp]
 ) -> Iterator[tuple[HttpRoute, DesiredLrp, HttpRoute]]:
     """Yield each route that conflicts, with the other LRP and its route."""
-    if view.cluster_format() < FORMAT_4:
-        return
     for route in desired.routes.http:
         is_passthrough = route.protocol == HttpRoute.TLS
         if is_passthrough:

@@ -7,11 +7,11 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import rollout_lifecycle
+from diegod.models.lifecycle.canaries import revision_with_share
 from diegod.models.lifecycle.standbys import STANDBYS
 from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.decision import Decision, Refused, changed
-from diegod.raftbbs.core.formats import FORMAT_4, supports_health
 from diegod.raftbbs.core.guards import not_found, stale_row
 from diegod.raftbbs.core.lrps import routes, versions
 from diegod.raftbbs.core.lrps.desired import being_removed
@@ -32,8 +32,7 @@ def finish(view: View, command: c.FinishRollout, context: CommandContext) -> Dec
         return refusal or not_found("LRP", command.process_guid)
     past = versions.history(view, desired)
     desired.rollout.state = Rollout.DONE
-    if supports_health(view):
-        set_stamp(desired.rollout.finished_at, context.at_ns)
+    set_stamp(desired.rollout.finished_at, context.at_ns)
     desired.rollout.stable_definition_revision = desired.definition_revision
     return changed(desired, versions=versions.with_outcome(past, desired, LrpVersion.STABLE))
 
@@ -63,8 +62,7 @@ def fail(view: View, command: c.FailRollout, context: CommandContext) -> Decisio
     reason = _reason(view, desired, command).encode()[:_REASON_BYTES_MAX].decode(errors="ignore")
     past = versions.history(view, desired)
     failed = versions.with_outcome(past, desired, LrpVersion.FAILED, reason)
-    serving = command.serving_revision if supports_health(view) else 0
-    target = _rollback_target(view, desired, past, serving)
+    target = _rollback_target(view, desired, past, command.serving_revision)
     if target is None and was_done:
         return Refused(
             Reason.INVALID_STATE_TRANSITION,
@@ -87,8 +85,8 @@ def roll_back_automatically(
     context: CommandContext,
 ) -> tuple[LrpVersion, ...]:
     """Start a rollout to `target` that has no canaries. Return the history entries to write."""
-    abandoned = versions.abandoned_revision(view, desired)
-    versions.go_back(view, desired, target)
+    abandoned = revision_with_share(desired)
+    versions.go_back(desired, target)
     routes.drop_taken_routes(view, desired, context)
     versions.begin_rollout(desired, target.definition_revision, context, abandoned)
     desired.rollout.rolled_back = True
@@ -99,9 +97,10 @@ def roll_back_automatically(
 def _reason(view: View, desired: DesiredLrp, command: c.FailRollout) -> str:
     """Return the failure reason, with a note if the brain does not support standbys.
 
-    A brain of an earlier release waits for standbys to become ready, and cannot report that.
+    Such a brain waits for standbys to become ready, and cannot report that.
     """
-    if not desired.update.allow_standbys or view.cluster_format() < FORMAT_4:
+    # For 0.6 only: its leaders give the lock to such a brain, and its members store this note.
+    if not desired.update.allow_standbys:
         return command.reason
     lock = view.lock(BRAIN_LOCK)
     if lock is None or STANDBYS in lock.brain.features:

@@ -12,7 +12,6 @@ from diegod.models.network.moved_routes import record_move
 from diegod.models.network.routes import claims, http_claim
 from diegod.models.settings.keys import DASHBOARD_HOST
 from diegod.raftbbs.core.decision import Refused
-from diegod.raftbbs.core.formats import FORMAT_5
 from diegod.raftbbs.core.lrps import passthrough_hosts
 from diegod.raftbbs.core.resources import owners
 from diegod.raftbbs.core.resources.settings import setting_value
@@ -71,7 +70,7 @@ def _of_dashboard(view: View, desired: DesiredLrp) -> list[str]:
 
     Any path on that host would share the dashboard's origin and cookie.
     """
-    if not desired.routes.http or view.cluster_format() < FORMAT_5:
+    if not desired.routes.http:
         return []
     host = setting_value(view, DASHBOARD_HOST)
     return [http_claim(host, each.path) for each in desired.routes.http if each.hostname == host]

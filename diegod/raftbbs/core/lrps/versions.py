@@ -8,11 +8,9 @@ returns the new and changed ones together with the row.
 from collections.abc import Sequence
 from typing import Literal, TypeAlias
 
-from diegod.models.lifecycle.canaries import revision_with_share
 from diegod.models.network.moved_routes import apply_moves, carry_moves
 from diegod.models.network.route_options import keep_protection
 from diegod.models.timestamps import set_stamp
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp, LrpVersion, Rollout
@@ -102,7 +100,7 @@ def _new_version_entry(desired: DesiredLrp, context: CommandContext, copy_of: in
     return begun
 
 
-def go_back(view: View, desired: DesiredLrp, target: LrpVersion) -> None:
+def go_back(desired: DesiredLrp, target: LrpVersion) -> None:
     """Restore a version's definition, and the fields derived from it, in `desired`.
 
     Moved routes stay where they are, and protected routes stay protected.
@@ -113,12 +111,11 @@ def go_back(view: View, desired: DesiredLrp, target: LrpVersion) -> None:
     for field in _FROM_DEFINITION:
         desired.ClearField(field)
     desired.MergeFrom(target.scheduling)
-    if desired.mode == LrpDefinition.GLOBAL and view.cluster_format() >= FORMAT_4:
+    if desired.mode == LrpDefinition.GLOBAL:
         desired.ClearField("autoscale")
     apply_moves(present, desired)
-    if view.cluster_format() >= FORMAT_4:
-        ports = [each.container_port for each in desired.ports]
-        keep_protection(desired.routes, present.routes, ports)
+    ports = [each.container_port for each in desired.ports]
+    keep_protection(desired.routes, present.routes, ports)
     carry_moves(present, desired)
 
 
@@ -144,18 +141,14 @@ def stable_before(desired: DesiredLrp) -> int:
     return desired.rollout.stable_definition_revision
 
 
-def abandoned_revision(view: View, desired: DesiredLrp) -> int:
-    """Return the definition revision of the canaries whose share a new rollout ends, or 0.
-
-    A leader of format 3 stores the share as an unknown field, and its members ignore it.
-    """
-    return revision_with_share(desired) if view.cluster_format() >= FORMAT_4 else 0
-
-
 def begin_rollout(
     desired: DesiredLrp, stable: int, context: CommandContext, abandoned: int = 0
 ) -> None:
-    """Start a rollout. `abandoned`: the result of `abandoned_revision` before the row changed."""
+    """Start a rollout.
+
+    `abandoned`: the result of `revision_with_share` before the row changed. The rollout ends the
+    share of those canaries.
+    """
     desired.rollout.Clear()
     if abandoned != desired.definition_revision:
         desired.rollout.abandoned_canary_revision = abandoned

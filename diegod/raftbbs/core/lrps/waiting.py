@@ -18,7 +18,6 @@ from diegod.models.lifecycle.dependencies import (
 )
 from diegod.models.timestamps import nanoseconds, set_stamp
 from diegod.raftbbs.core.decision import Changed, Decision, RowChange, Unchanged
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.resources.scoped_names import lrp_in, task_in
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import Dependency
@@ -56,12 +55,8 @@ def unmet(
 
 
 def _is_supported(view: View) -> bool:
-    """Whether the cluster supports waiting versions.
-
-    A brain of an earlier release would never release the version.
-    """
-    if view.cluster_format() < FORMAT_4:
-        return False
+    """Whether the brain would release a waiting version."""
+    # For 0.6 only: its leaders give the lock to an older brain, and its members check this.
     lock = view.lock(BRAIN_LOCK)
     if lock is None or not lock.owner.startswith("brain/"):
         return True

@@ -6,7 +6,6 @@ from diegod.models.errors import Reason
 from diegod.models.limits import VOLUME_MAX_LOSS_MS
 from diegod.models.replication.directories import is_replicated
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed
-from diegod.raftbbs.core.formats import FORMAT_6
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.replication.transitions import reject_cell
 from diegod.raftbbs.core.resources.volume_lookup import conflict
@@ -23,7 +22,7 @@ def update(view: View, command: c.UpdateVolume, context: CommandContext) -> Deci
         return refusal
     if refusal := _set_size(volume, command.size_mb or volume.size_mb):
         return refusal
-    if command.replicated_by and view.cluster_format() >= FORMAT_6:
+    if command.replicated_by:
         volume.replicated_by, volume.cell_id = command.replicated_by, ""
     if volume.replicated_by and (volume.driver or is_replicated(volume)):
         return conflict(f"the members of database {volume.replicated_by} need a plain volume")

@@ -4,7 +4,6 @@ from diegod.internal.v1.command_pb2 import PlanReplication
 from diegod.models.errors import Reason
 from diegod.models.replication.directories import is_failing_over, replica_on
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed
-from diegod.raftbbs.core.formats import FORMAT_5
 from diegod.raftbbs.core.replication import failover
 from diegod.raftbbs.core.replication.transitions import reject_cell, set_move, set_plain_move
 from diegod.raftbbs.core.resources.volume_lookup import conflict, find_directory, present_cell
@@ -21,9 +20,8 @@ def plan(view: View, command: PlanReplication, context: CommandContext) -> Decis
     if command.step == PlanReplication.CONFIRM:
         state.unconfirmed = False
         return changed(volume)
-    is_format_5 = view.cluster_format() >= FORMAT_5
     is_cancellation = command.step == PlanReplication.MOVE and cell_id == folder.cell_id
-    if is_format_5 and is_cancellation and folder.moving_to and not state.active:
+    if is_cancellation and folder.moving_to and not state.active:
         set_plain_move(folder, "", context.revision, stops=False)
         return changed(volume)
     if not state.active or state.unconfirmed or folder.HasField("refill"):

@@ -10,7 +10,6 @@ from diegod.models.cluster.epochs import epoch_of
 from diegod.models.errors import Reason
 from diegod.models.timestamps import NS_PER_S, nanoseconds, stamp
 from diegod.raftbbs.core.decision import Decision, RecordsKept, Refused
-from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_5, FORMAT_6
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import BBS, USER, CommandRule, RecordKind
 from diegod.raftbbs.core.resources import user_certificates
@@ -169,14 +168,11 @@ KIND = RecordKind(
     message=Credential,
     key=lambda credential: credential.credential_id,
     key_fields=("credential_id", "user", "certificate.certificate_id"),
-    from_format=FORMAT_4,
     commands={
         "create_credential": CommandRule(USER, create, deduplicated=False),
-        "sign_in": CommandRule(USER, sign_in, from_format=FORMAT_5, deduplicated=False),
+        "sign_in": CommandRule(USER, sign_in, deduplicated=False),
         "revoke_credential": CommandRule(USER, revoke),
-        "revoke_all": CommandRule(USER, revoke_others, from_format=FORMAT_6),
-        "record_certificate": CommandRule(
-            USER, user_certificates.record, from_format=FORMAT_6, other_roles=(BBS,)
-        ),
+        "revoke_all": CommandRule(USER, revoke_others),
+        "record_certificate": CommandRule(USER, user_certificates.record, other_roles=(BBS,)),
     },
 )

@@ -25,7 +25,6 @@ from diegod.raftbbs.core.decision import (
     created,
     removed,
 )
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import USER, Carried, CommandRule, RecordKind
 from diegod.raftbbs.core.resources.jobs import merged_jobs
@@ -38,36 +37,33 @@ from diegod.v1.record_pb2 import Domain, RouteMaintenance
 def upsert_domain(view: View, command: c.UpsertDomain, context: CommandContext) -> Decision:
     old = view.domain(command.domain)
     domain = Domain(domain=command.domain, ttl_s=command.ttl_s)
-    if command.keep_freshness and view.cluster_format() >= FORMAT_3:
+    if command.keep_freshness:
         _keep_freshness(domain, old, context)
     elif command.ttl_s:
         domain.fresh_until.CopyFrom(stamp(context.at_ns + command.ttl_s * NS_PER_S))
-    if view.cluster_format() >= FORMAT_3:
-        known = old.egress_rules if old is not None else ()
-        domain.egress_rules.extend(command.egress.rules if command.HasField("egress") else known)
-        _set_quota(domain, old, command)
-    if view.cluster_format() >= FORMAT_4:
-        granted = {*(old.hostnames if old is not None else ()), *command.add_hostnames}
-        domain.hostnames.extend(sorted(granted.difference(command.remove_hostnames)))
-        if len(domain.hostnames) > DOMAIN_HOSTNAMES_MAX:
-            return Refused(
-                Reason.RESOURCE_EXHAUSTED,
-                f"a domain can be granted at most {DOMAIN_HOSTNAMES_MAX} host names: "
-                "use a wildcard",
-            )
-        if old is not None:
-            domain.allow_rules.extend(old.allow_rules)
-            domain.maintenance.extend(old.maintenance)
-            domain.confined, domain.open_since_upgrade = old.confined, old.open_since_upgrade
-            if old.HasField("isolated"):
-                domain.isolated = old.isolated
-        domain.jobs.extend(merged_jobs(view, old, command.jobs))
-        if len(domain.jobs) > DOMAIN_JOBS_MAX:
-            return Refused(
-                Reason.RESOURCE_EXHAUSTED,
-                f"a domain can have at most {DOMAIN_JOBS_MAX} jobs: delete completed ones with "
-                "diegod task rm",
-            )
+    known = old.egress_rules if old is not None else ()
+    domain.egress_rules.extend(command.egress.rules if command.HasField("egress") else known)
+    _set_quota(domain, old, command)
+    granted = {*(old.hostnames if old is not None else ()), *command.add_hostnames}
+    domain.hostnames.extend(sorted(granted.difference(command.remove_hostnames)))
+    if len(domain.hostnames) > DOMAIN_HOSTNAMES_MAX:
+        return Refused(
+            Reason.RESOURCE_EXHAUSTED,
+            f"a domain can be granted at most {DOMAIN_HOSTNAMES_MAX} host names: use a wildcard",
+        )
+    if old is not None:
+        domain.allow_rules.extend(old.allow_rules)
+        domain.maintenance.extend(old.maintenance)
+        domain.confined, domain.open_since_upgrade = old.confined, old.open_since_upgrade
+        if old.HasField("isolated"):
+            domain.isolated = old.isolated
+    domain.jobs.extend(merged_jobs(view, old, command.jobs))
+    if len(domain.jobs) > DOMAIN_JOBS_MAX:
+        return Refused(
+            Reason.RESOURCE_EXHAUSTED,
+            f"a domain can have at most {DOMAIN_JOBS_MAX} jobs: delete completed ones with "
+            "diegod task rm",
+        )
     return created(domain) if old is None else changed(domain)
 
 
@@ -82,8 +78,6 @@ def set_access(view: View, command: c.SetDomainAccess, context: CommandContext) 
             f'allow rule "{rule}" not found: diegod domain show {command.domain} lists the rules',
         )
     domain = changed_access(before, command.change)
-    if view.cluster_format() < FORMAT_6:
-        domain.confined = False
     if old is not None and domain == old:
         return Unchanged(old)
     if len(domain.allow_rules) > DOMAIN_ALLOW_RULES_MAX:
@@ -204,16 +198,10 @@ KIND = RecordKind(
         ),
         "remove_domain": CommandRule(USER, remove_domain),
         "set_domain_access": CommandRule(
-            USER,
-            set_access,
-            retry=lambda view, command: view.domain(command.domain),
-            from_format=FORMAT_4,
+            USER, set_access, retry=lambda view, command: view.domain(command.domain)
         ),
         "set_maintenance": CommandRule(
-            USER,
-            set_maintenance,
-            retry=lambda view, command: view.domain(command.domain),
-            from_format=FORMAT_4,
+            USER, set_maintenance, retry=lambda view, command: view.domain(command.domain)
         ),
     },
 )

@@ -1,6 +1,6 @@
 """Checks a placement against grants and path locations, and records the locations of new paths.
 
-The brain checks the same, but its view can be out of date, and an earlier release does not check.
+The brain checks the same, but its view can be out of date.
 """
 
 from itertools import chain
@@ -11,7 +11,6 @@ from diegod.models.settings.keys import GRANTS, PATH_LOCATIONS, size_of
 from diegod.models.settings.needed_grants import NeededGrants, covering, needed_grants
 from diegod.models.settings.table import SettingsTable, setting_key
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, RowChange, changed
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.resources.settings import stored_row, with_values
 from diegod.raftbbs.core.view import View
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -21,7 +20,7 @@ from diegod.v1.record_pb2 import ActualLrp, Cell, Setting, Task
 def placed_if_granted(view: View, row: Task | ActualLrp) -> Decision:
     """Return the decision for a row whose `placed_cell_id` has just been set."""
     needed = needed_grants(row.needs)
-    if needed is None or view.cluster_format() < FORMAT_4:
+    if needed is None:
         return changed(row)
     cell = view.cell(row.placed_cell_id) or Cell()
     table = SettingsTable(

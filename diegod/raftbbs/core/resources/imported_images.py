@@ -1,10 +1,9 @@
 """Rules for imported images: which exist, their names, and which cells have a copy.
 
 A name refers to one image at a time. An image without names is retained until nothing uses it
-(`api.resources.imported_images`). Imported images are not watched. From cluster format 4, each name
-has owners (`models.definitions.image_owners`), and a record can be a file layer, which has a domain
-instead of names (`models.definitions.file_layers`). So has a built image
-(`models.definitions.built_images`).
+(`api.resources.imported_images`). Imported images are not watched. Each name has owners
+(`models.definitions.image_owners`). A record can be a file layer, which has a domain instead of
+names (`models.definitions.file_layers`). So has a built image (`models.definitions.built_images`).
 """
 
 from collections.abc import Collection
@@ -17,7 +16,6 @@ from diegod.models.errors import Reason
 from diegod.models.limits import DOMAIN_BUILT_IMAGES_MAX, DOMAIN_LAYERS_MAX, IMPORTED_IMAGES_MAX
 from diegod.models.timestamps import NS_PER_S, seconds, set_stamp
 from diegod.raftbbs.core.decision import Decision, RecordRemoved, RecordsKept, Refused
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import (
     BBS,
@@ -47,9 +45,8 @@ def keep(view: View, command: c.KeepImage, context: CommandContext) -> Decision:
     owners = [_owner(view, given, name, context) for name in given.names]
     kept = view.imported_image(given.digest)
     new = ImportedImage(digest=given.digest, size=given.size, by=context.by)
-    if view.cluster_format() >= FORMAT_4:
-        new.layer_domain, new.built_domain = given.layer_domain, given.built_domain
-        new.app = given.app
+    new.layer_domain, new.built_domain = given.layer_domain, given.built_domain
+    new.app = given.app
     if kept is None:
         if refusal := _over_limit(view, new):
             return refusal
@@ -62,9 +59,8 @@ def keep(view: View, command: c.KeepImage, context: CommandContext) -> Decision:
     set_stamp(kept.since, context.at_ns)
     kept.names.extend(name for name in given.names if name not in kept.names)
     kept.cell_ids.extend(each for each in given.cell_ids if each not in kept.cell_ids)
-    if view.cluster_format() >= FORMAT_4:
-        _disown(kept, given.names)
-        kept.owners.extend(owners)
+    _disown(kept, given.names)
+    kept.owners.extend(owners)
     others = [
         image
         for name in given.names
@@ -82,7 +78,7 @@ def built_by(
     The digest covers the domain, so the cell's report overrides what a client claimed for it.
     """
     named = built_reference(command.built_image)
-    if named is None or not named.digest or view.cluster_format() < FORMAT_4:
+    if named is None or not named.digest:
         return None
     image = view.imported_image(named.digest)
     if image is None or image.built_domain != task.domain:
@@ -130,7 +126,6 @@ def remove(view: View, command: c.RemoveImage, context: CommandContext) -> Decis
             f"the image cannot be removed: it is still named {image.names[0]}",
         )
     is_pruned = command.HasField("stored_at") and command.stored_at == image.since
-    is_pruned = is_pruned and view.cluster_format() >= FORMAT_6
     if not is_pruned and is_recent(image, context.at_ns / NS_PER_S):
         return Refused(Reason.RESOURCE_CONFLICT, "the layer or image was stored recently")
     return RecordRemoved(image, context.revision)
@@ -232,7 +227,6 @@ KIND = RecordKind(
     message=ImportedImage,
     key=lambda image: image.digest,
     key_fields=("digest", "image.digest"),
-    from_format=FORMAT_3,
     commands={
         "keep_image": CommandRule(USER, keep),
         "hold_image": CommandRule(CELL, hold),

@@ -6,7 +6,6 @@ from diegod.models.lifecycle.dependencies import job_of
 from diegod.models.limits import DOMAIN_JOBS_MAX
 from diegod.models.network.workload_names import name_of
 from diegod.raftbbs.core.decision import RowChange
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.resources.scoped_names import task_in
 from diegod.raftbbs.core.view import View
 from diegod.v1.record_pb2 import Change, Domain, Job, Task
@@ -31,8 +30,6 @@ def merged_jobs(view: View, old: Domain | None, given: Sequence[Job]) -> list[Jo
 
 def retained_success(view: View, task: Task) -> tuple[RowChange, ...]:
     """Return the change to the domain of a task that is being deleted, if it is a job."""
-    if view.cluster_format() < FORMAT_4:
-        return ()
     domain = view.domain(task.domain)
     job = job_of(domain, name_of(task))
     if domain is None or job is None or job.succeeded != task.failed:

@@ -6,7 +6,6 @@ Logins are not watched, so passwords never reach a watcher or an outcome.
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.decision import Decision, RecordRemoved, RecordsKept
-from diegod.raftbbs.core.formats import FORMAT_3
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import USER, CommandRule, RecordKind
 from diegod.raftbbs.core.view import CommandContext, View
@@ -32,6 +31,5 @@ KIND = RecordKind(
     message=c.StoredLogin,
     key=lambda stored: stored.login.host,
     key_fields=("host",),
-    from_format=FORMAT_3,
     commands={"save_login": CommandRule(USER, save), "remove_login": CommandRule(USER, remove)},
 )

@@ -1,8 +1,8 @@
 """Ownership of cluster-wide names: host names, service names and the task names of schedules.
 
-These rules apply from cluster format 4, to users who are not admins. They check only the names that
-a command adds, so names that already collide keep working. They are part of `apply` so that two
-concurrent requests cannot both take a name. Imported image names are in `imported_images`.
+These rules apply to users who are not admins. They check only the names that a command adds, so
+names that already collide keep working. They are part of `apply` so that two concurrent
+requests cannot both take a name. Imported image names are in `imported_images`.
 """
 
 import re
@@ -16,7 +16,6 @@ from diegod.models.network.services import ZONE, automatic_names
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_PRIORITY, value_of
 from diegod.raftbbs.core.decision import Refused
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp, PlacementNeeds, Task
@@ -31,7 +30,7 @@ def restricted_user(view: View, by: str) -> User | None:
     """Return the user who is `by` (role/ID), or None if no rule of this module applies to them."""
     role, _, name = by.partition("/")
     user = view.user(name) if role == "user" else None
-    if user is None or user.role == User.ADMIN or view.cluster_format() < FORMAT_4:
+    if user is None or user.role == User.ADMIN:
         return None
     return user
 

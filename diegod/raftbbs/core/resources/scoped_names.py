@@ -1,4 +1,4 @@
-"""The names of LRPs and tasks, which are unique per domain from cluster format 4.
+"""The names of LRPs and tasks, which are unique per domain.
 
 A row has a `name` only if it differs from its guid. The rules are part of `apply`, so that two
 concurrent requests cannot both get a name. Names that collided before format 4 keep working.
@@ -12,7 +12,6 @@ from diegod.models.errors import Reason
 from diegod.models.network import claims
 from diegod.models.network.workload_names import name_of
 from diegod.raftbbs.core.decision import Refused
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.view import View
 from diegod.v1.record_pb2 import DesiredLrp, Task
 
@@ -49,8 +48,6 @@ def generated_guids(domain: str, name: str) -> Iterator[str]:
 
 def check_lrp_name(view: View, old: DesiredLrp | None, new: DesiredLrp) -> Refused | None:
     """Reject a name that another LRP of the domain has, and a change of the name."""
-    if view.cluster_format() < FORMAT_4:
-        return None
     name = name_of(new)
     if old is None:
         for holder in view.claimants(claims.lrp_name(new.domain, name)):
@@ -71,7 +68,7 @@ def check_lrp_name(view: View, old: DesiredLrp | None, new: DesiredLrp) -> Refus
 def check_task_name(view: View, new: Task) -> Refused | None:
     """Reject a new task whose name another task of the domain has."""
     name = name_of(new)
-    holder = task_in(view, new.domain, name) if view.cluster_format() >= FORMAT_4 else None
+    holder = task_in(view, new.domain, name)
     if holder is None:
         return None
     return Refused(

@@ -21,7 +21,6 @@ from diegod.raftbbs.core.decision import (
     Refused,
     RowChange,
 )
-from diegod.raftbbs.core.formats import FORMAT_3
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.lrps.control import restarted
 from diegod.raftbbs.core.record_kind import (
@@ -132,7 +131,6 @@ KIND = RecordKind(
     message=c.StoredSecret,
     key=_key,
     key_fields=("domain", "name"),
-    from_format=FORMAT_3,
     commands={
         "save_secret": CommandRule(USER, save, other_roles=(ROUTER, CELL)),
         "remove_secret": CommandRule(USER, remove),

@@ -13,7 +13,6 @@ from diegod.models.errors import Reason
 from diegod.models.settings.keys import GRANTS, PATH_LOCATIONS, size_of
 from diegod.models.settings.table import setting_key
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, RowChange, Unchanged
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import USER, CommandRule, RecordKind
 from diegod.raftbbs.core.view import CommandContext, View
@@ -74,8 +73,6 @@ def on_cell_removed(view: View, cell_id: str) -> list[RowChange]:
 
     Path locations remain, so that workloads do not start elsewhere without their data.
     """
-    if view.cluster_format() < FORMAT_4:
-        return []
     rows = view.scan(Setting, f"{GRANTS}/")
     return [RowChange(Change.REMOVED, row) for row in rows if row.cell_id == cell_id]
 
@@ -123,7 +120,6 @@ KIND = RecordKind(
     message=Setting,
     key=lambda row: setting_key(row.key, row.domain, row.cell_id),
     key_fields=("key", "domain"),
-    from_format=FORMAT_4,
     watched=True,
     commands={
         "set_setting": CommandRule(USER, set_values, optional_keys=("domain",)),

@@ -9,7 +9,6 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Decision, RecordRemoved, RecordsKept, Refused
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import (
     USER,
@@ -28,14 +27,12 @@ def save(view: View, command: c.SaveUser, context: CommandContext) -> Decision:
     """
     known = {user.name: user for user in view.users()}
     kept = [_user(command.name, command.role, command.domains, context)]
-    if view.cluster_format() >= FORMAT_5:
-        kept[0].emails.extend(sorted(set(command.emails)))
-        kept[0].groups.extend(sorted(set(command.groups)))
-    if view.cluster_format() >= FORMAT_6:
-        kept[0].subjects.extend(sorted(set(command.subjects)))
+    kept[0].emails.extend(sorted(set(command.emails)))
+    kept[0].groups.extend(sorted(set(command.groups)))
+    kept[0].subjects.extend(sorted(set(command.subjects)))
     if refusal := _mapped_twice(kept[0], known.values()):
         return refusal
-    if view.cluster_format() >= FORMAT_4 and _is_repeat(known.get(command.name), kept[0]):
+    if _is_repeat(known.get(command.name), kept[0]):
         return RecordsKept((), context.revision, is_repeat=True)
     if not known and command.name != context.caller_id:
         kept.insert(0, _user(context.caller_id, User.ADMIN, (), context))
@@ -101,12 +98,9 @@ KIND = RecordKind(
     message=User,
     key=lambda user: user.name,
     key_fields=("name",),
-    from_format=FORMAT_3,
     commands={
         "save_user": CommandRule(USER, save),
         "remove_user": CommandRule(USER, remove),
-        "port_forward": CommandRule(
-            USER, audit_port_forward, from_format=FORMAT_4, deduplicated=False
-        ),
+        "port_forward": CommandRule(USER, audit_port_forward, deduplicated=False),
     },
 )

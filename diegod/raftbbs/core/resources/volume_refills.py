@@ -15,7 +15,6 @@ from diegod.models.errors import Reason
 from diegod.models.replication.text import unavailable_state
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed
-from diegod.raftbbs.core.formats import FORMAT_5
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import Carried
 from diegod.raftbbs.core.replication.lifecycle import distrust_restored
@@ -110,7 +109,7 @@ def report_backup(view: View, command: c.ReportVolumeBackup, context: CommandCon
     if folder.replication.active and command.generation != folder.replication.generation:
         return conflict(f"the backup of volume {volume.name} is of an earlier writer generation")
     backup = command.backup
-    is_rehearsal = view.cluster_format() >= FORMAT_5 and (
+    is_rehearsal = (
         backup.snapshot_id == folder.backup.snapshot_id
         and backup.rehearsed_at != folder.backup.rehearsed_at
     )

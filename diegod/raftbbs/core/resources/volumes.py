@@ -17,7 +17,6 @@ from diegod.models.definitions.volume_locations import has_driver
 from diegod.models.errors import Reason
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created, removed
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_5
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import BRAIN, CELL, USER, CommandRule, RecordKind
 from diegod.raftbbs.core.replication import failover, options, planning, primary, set_aside
@@ -36,12 +35,9 @@ def create(view: View, command: c.CreateVolume, context: CommandContext) -> Deci
             Reason.RESOURCE_CONFLICT,
             f"volume {given.name} is being removed: its cells are deleting its data",
         )
-    origin = given.origin if view.cluster_format() >= FORMAT_4 else Volume.NAMED
-    placed_with = given.placed_with if view.cluster_format() >= FORMAT_4 else ""
-    wanted = given if view.cluster_format() >= FORMAT_4 else Volume()
     if old is not None:
-        if _requested_fields(old) == _requested_fields(given) and options.has_options(old, wanted):
-            return _complete(old, origin, placed_with)
+        if _requested_fields(old) == _requested_fields(given) and options.has_options(old, given):
+            return _complete(old, given)
         return Refused(
             Reason.RESOURCE_EXISTS, f"volume {given.name} already exists with different options"
         )
@@ -57,19 +53,19 @@ def create(view: View, command: c.CreateVolume, context: CommandContext) -> Deci
         driver=given.driver,
         driver_options=given.driver_options,
         shared=given.shared,
-        origin=origin,
-        placed_with=placed_with,
+        origin=given.origin,
+        placed_with=given.placed_with,
     )
-    refusal = options.set_replication(view, volume, wanted.replicas, wanted.max_loss_ms)
+    refusal = options.set_replication(view, volume, given.replicas, given.max_loss_ms)
     return refusal or created(volume)
 
 
-def _complete(volume: Volume, origin: "Volume.Origin.ValueType", placed_with: str) -> Decision:
+def _complete(volume: Volume, given: Volume) -> Decision:
     """Fill in an existing volume's `origin` and `placed_with`.
 
     A volume that was created before format 4 has the origin NAMED, whatever it is used for.
     """
-    wanted = volume.origin or origin, placed_with or volume.placed_with
+    wanted = volume.origin or given.origin, given.placed_with or volume.placed_with
     if wanted == (volume.origin, volume.placed_with):
         return Unchanged(volume)
     volume.origin, volume.placed_with = wanted
@@ -250,10 +246,7 @@ def _measured(volume: Volume, command: c.UseVolume) -> Decision:
 
 
 def _without_driver(view: View, volume: Volume, cell_id: str) -> Refused | None:
-    """Reject a cell that lacks the volume's driver.
-
-    A cell of an earlier release would create a local directory instead.
-    """
+    """Reject a cell that lacks the volume's driver."""
     cell = view.cell(cell_id)
     if not volume.driver or (cell is not None and has_driver(cell.volume_drivers, volume.driver)):
         return None
@@ -307,7 +300,7 @@ def move(view: View, command: c.MoveVolume, context: CommandContext) -> Decision
             f"the data of volume {volume.name} is on cell {folder.cell_id}, which {why}",
         )
     wanted = "" if folder.cell_id == to else to
-    stops = bool(wanted) and command.stop_instances and view.cluster_format() >= FORMAT_5
+    stops = bool(wanted) and command.stop_instances
     if folder.moving_to == wanted and (is_in_pool or folder.replication.quiescing or not stops):
         return Unchanged(volume)
     if is_in_pool:
@@ -355,7 +348,7 @@ def take_over_directory(
             folder_id=command.folder_id,
             since=stamp(context.at_ns),
             copied_from=command.copied_from,
-            first_folder_id=first_folder_id if view.cluster_format() >= FORMAT_4 else "",
+            first_folder_id=first_folder_id,
             backup=backup,
         )
     )
@@ -401,7 +394,6 @@ KIND = RecordKind(
     message=Volume,
     key=lambda volume: volume.name,
     key_fields=("cell_id", "name", "volume.name", "volume.domain"),
-    from_format=FORMAT_3,
     watched=True,
     on_new_epoch=volume_refills.on_new_epoch,
     commands={
@@ -413,29 +405,17 @@ KIND = RecordKind(
         "drop_volume_folder": CommandRule(CELL, drop_directory),
         "move_volume": CommandRule(USER, move),
         "take_volume_folder": CommandRule(CELL, take_over_directory),
-        "give_up_volume_folder": CommandRule(
-            USER, give_up_folder, retry=_volume, from_format=FORMAT_4
-        ),
-        "recover_volume": CommandRule(
-            USER, volume_refills.recover, retry=_volume, from_format=FORMAT_4
-        ),
-        "assign_refill": CommandRule(
-            BRAIN, volume_refills.assign, retry=_volume, from_format=FORMAT_4
-        ),
-        "report_refill": CommandRule(CELL, volume_refills.report, from_format=FORMAT_4),
-        "report_volume_backup": CommandRule(
-            CELL, volume_refills.report_backup, from_format=FORMAT_4
-        ),
-        "update_volume": CommandRule(USER, options.update, retry=_volume, from_format=FORMAT_4),
-        "accept_volume_loss": CommandRule(
-            USER, failover.accept_loss, retry=_volume, from_format=FORMAT_4
-        ),
-        "discard_set_aside": CommandRule(
-            USER, set_aside.discard, retry=_volume, from_format=FORMAT_4
-        ),
-        "plan_replication": CommandRule(BRAIN, planning.plan, retry=_volume, from_format=FORMAT_4),
-        "report_primary": CommandRule(CELL, primary.report, from_format=FORMAT_4),
-        "offer_promotion": CommandRule(CELL, failover.offer, from_format=FORMAT_4),
-        "report_set_aside": CommandRule(CELL, set_aside.report, from_format=FORMAT_4),
+        "give_up_volume_folder": CommandRule(USER, give_up_folder, retry=_volume),
+        "recover_volume": CommandRule(USER, volume_refills.recover, retry=_volume),
+        "assign_refill": CommandRule(BRAIN, volume_refills.assign, retry=_volume),
+        "report_refill": CommandRule(CELL, volume_refills.report),
+        "report_volume_backup": CommandRule(CELL, volume_refills.report_backup),
+        "update_volume": CommandRule(USER, options.update, retry=_volume),
+        "accept_volume_loss": CommandRule(USER, failover.accept_loss, retry=_volume),
+        "discard_set_aside": CommandRule(USER, set_aside.discard, retry=_volume),
+        "plan_replication": CommandRule(BRAIN, planning.plan, retry=_volume),
+        "report_primary": CommandRule(CELL, primary.report),
+        "offer_promotion": CommandRule(CELL, failover.offer),
+        "report_set_aside": CommandRule(CELL, set_aside.report),
     },
 )

@@ -19,7 +19,6 @@ from diegod.raftbbs.core.decision import (
     changed,
     removed,
 )
-from diegod.raftbbs.core.formats import FORMAT_4, supports_health
 from diegod.raftbbs.core.guards import not_found, stale_row
 from diegod.raftbbs.core.schedules.slot_tasks import slot_guid, step_guids, taken, tasks_of_slot
 from diegod.raftbbs.core.tasks.rows import shortened
@@ -106,17 +105,15 @@ def fire(view: View, command: c.FireSchedule, context: CommandContext) -> Decisi
     _move_to(schedule, command.slot_ns)
     guids = step_guids(schedule, slot_guid(schedule.name, command.slot_ns))
     why = (schedule.app and command.app_problem) or taken(view, guids.values(), context)
-    if view.cluster_format() >= FORMAT_4:
-        schedule.last_slot_blocked = bool(why)
+    schedule.last_slot_blocked = bool(why)
     if why:
         note_skip(schedule, command.slot_ns, why)
         schedule.skipped += 1
         return changed(schedule)
     tasks = tasks_of_slot(view, schedule, guids, command.slot_ns, context, of_app=command.app_task)
     schedule.last_task_guid = [*guids.values()][-1]
-    if supports_health(view):
-        schedule.last_task_guids[:] = guids.values()
-        schedule.retries_left, schedule.last_retry = schedule.retries, 0
+    schedule.last_task_guids[:] = guids.values()
+    schedule.retries_left, schedule.last_retry = schedule.retries, 0
     schedule.fired += 1
     return Changed((*tasks, RowChange(Change.CHANGED, schedule)))
 

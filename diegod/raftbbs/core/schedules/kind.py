@@ -3,7 +3,6 @@
 from typing import Any
 
 from diegod.models.timestamps import stamp
-from diegod.raftbbs.core.formats import FORMAT_3
 from diegod.raftbbs.core.record_kind import BRAIN, USER, Carried, CommandRule, RecordKind
 from diegod.raftbbs.core.schedules import commands, slot_retries
 from diegod.raftbbs.core.view import Opening, View
@@ -37,6 +36,6 @@ KIND = RecordKind(
         "control_schedule": CommandRule(USER, commands.control, retry=_schedule),
         "fire_schedule": CommandRule(BRAIN, commands.fire, retry=_schedule),
         "skip_slots": CommandRule(BRAIN, commands.skip, retry=_schedule),
-        "retry_slot": CommandRule(BRAIN, slot_retries.retry, retry=_schedule, from_format=FORMAT_3),
+        "retry_slot": CommandRule(BRAIN, slot_retries.retry, retry=_schedule),
     },
 )

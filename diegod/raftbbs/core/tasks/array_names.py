@@ -3,7 +3,6 @@
 from diegod.models.arrays.elements import split_element_name
 from diegod.models.errors import Reason
 from diegod.raftbbs.core.decision import Refused
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.resources.scoped_names import task_in
 from diegod.raftbbs.core.view import View
 from diegod.v1.record_pb2 import Task
@@ -23,8 +22,6 @@ def is_taken(view: View, guid: str, at_ns: int) -> bool:
 
 def check_array_names(view: View, new: Task, at_ns: int) -> Refused | None:
     """Reject a task that has the name of an element, and an array whose names are taken."""
-    if view.cluster_format() < FORMAT_4:
-        return None
     for name, domain in ((new.task_guid, ""), (new.name or new.task_guid, new.domain)):
         if array := reserving_array(view, name, domain):
             return Refused(

@@ -15,7 +15,6 @@ from diegod.models.validation.former_defaults import with_current_defaults
 from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.apps.membership import app_being_removed
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, Unchanged, created, removed
-from diegod.raftbbs.core.formats import FORMAT_3
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.resources.jobs import retained_success
 from diegod.raftbbs.core.resources.owners import reserved_guid
@@ -32,7 +31,7 @@ def desire(view: View, command: c.DesireTask, context: CommandContext) -> Decisi
     old = view.task(command.task.task_guid)
     if old is not None:
         stored = view.task_definition(old.task_guid)
-        if stored == command.definition or _equals_ignoring_defaults(view, stored, command):
+        if stored == command.definition or _equals_ignoring_defaults(stored, command):
             return Unchanged(old)
         return Refused(
             Reason.RESOURCE_EXISTS,
@@ -46,9 +45,9 @@ def desire(view: View, command: c.DesireTask, context: CommandContext) -> Decisi
     return refusal or created(pending(command.task, context), command.definition)
 
 
-def _equals_ignoring_defaults(view: View, stored: bytes | None, command: c.DesireTask) -> bool:
+def _equals_ignoring_defaults(stored: bytes | None, command: c.DesireTask) -> bool:
     """Whether the definitions differ only in the defaults that an earlier release filled in."""
-    if stored is None or view.cluster_format() < FORMAT_3:
+    if stored is None:
         return False
     try:
         asked = TaskDefinition.FromString(command.definition)

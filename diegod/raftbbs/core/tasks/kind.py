@@ -4,7 +4,6 @@ from typing import Any
 
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core import stored_text
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.record_kind import BRAIN, CELL, USER, Carried, CommandRule, RecordKind
 from diegod.raftbbs.core.tasks import arrays, callbacks, commands, placement, runs
 from diegod.raftbbs.core.view import Opening, View
@@ -58,8 +57,8 @@ KIND = RecordKind(
         "finish_callback": CommandRule(BRAIN, callbacks.finish, retry=_task),
         "reopen_task": CommandRule(BRAIN, callbacks.reopen, retry=_task),
         "expire_task": CommandRule(BRAIN, commands.expire, retry=_task),
-        "extend_array": CommandRule(BRAIN, arrays.extend, retry=_task, from_format=FORMAT_4),
-        "reconcile_array": CommandRule(BRAIN, arrays.reconcile, retry=_task, from_format=FORMAT_4),
+        "extend_array": CommandRule(BRAIN, arrays.extend, retry=_task),
+        "reconcile_array": CommandRule(BRAIN, arrays.reconcile, retry=_task),
         "start_task": CommandRule(CELL, runs.start, retry=_task),
         "reject_task": CommandRule(CELL, runs.reject, retry=_task),
         "complete_task": CommandRule(CELL, runs.complete, retry=_task),

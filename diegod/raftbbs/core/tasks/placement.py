@@ -8,7 +8,6 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.decision import Decision, Refused, changed
-from diegod.raftbbs.core.formats import FORMAT_3
 from diegod.raftbbs.core.guards import placeable_cell, unsuitable_cell
 from diegod.raftbbs.core.resources.host_grants import placed_if_granted
 from diegod.raftbbs.core.tasks.rows import clear_placement, failed, repairable, shortened
@@ -39,8 +38,7 @@ def refuse(view: View, command: c.RefuseTask, context: CommandContext) -> Decisi
     if isinstance(task, Refused):
         return task
     task.placement_error = shortened(command.placement_error)
-    if view.cluster_format() >= FORMAT_3:
-        task.placement_obstacle = command.obstacle
+    task.placement_obstacle = command.obstacle
     return changed(task)
 
 

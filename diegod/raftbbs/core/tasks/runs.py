@@ -9,7 +9,6 @@ from diegod.models.timestamps import set_stamp
 from diegod.models.validation.network_node_rules import is_ipv4_address
 from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.resources.imported_images import built_by
 from diegod.raftbbs.core.tasks.arrays import stopped_array
@@ -49,7 +48,7 @@ def start(view: View, command: c.StartTask, context: CommandContext) -> Decision
     task.cell_incarnation = context.cell_incarnation
     task.fencing_token = context.revision
     set_stamp(task.started_at, context.at_ns)
-    if view.cluster_format() >= FORMAT_4 and is_ipv4_address(command.container_address):
+    if is_ipv4_address(command.container_address):
         task.container_address = command.container_address
     return changed(task)
 
@@ -64,7 +63,7 @@ def reject(view: View, command: c.RejectTask, context: CommandContext) -> Decisi
         return task
     if refusal := illegal(task, "reject_task"):
         return refusal
-    if command.no_room and view.cluster_format() >= FORMAT_3:  # not the task's fault
+    if command.no_room:  # not the task's fault
         task.placement_error = shortened(command.rejection_reason)
         task.placement_obstacle = PlacementObstacle.NO_ROOM
     else:

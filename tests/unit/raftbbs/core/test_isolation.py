@@ -161,14 +161,6 @@ def test_the_default_outlasts_its_member_until_another_one_decides(board: Replic
     assert not report(board, "m9", False, members="m9")
 
 
-def test_nothing_is_stored_before_format_4(tmp_path: Path) -> None:
-    board = ReplicaBoard.open(tmp_path / "store", cluster_format=3)
-    assert change(board, isolation=Access.ON).reason == Reason.INVALID_REQUEST
-    default = c.SetIsolationDefault(isolate_domains=True, member_ids=["m1"])
-    assert board.say("bbs/m1", set_isolation_default=default).reason == Reason.INVALID_REQUEST
-    assert network_policy(board.state()) == NetworkPolicy()
-
-
 def test_only_an_explicit_change_removes_confinement(board: ReplicaBoard) -> None:
     change(board, confined=True)
     board.say(ANN, upsert_domain=c.UpsertDomain(domain="shop", quota={"instances": 0}))
@@ -179,12 +171,6 @@ def test_only_an_explicit_change_removes_confinement(board: ReplicaBoard) -> Non
     assert [*network_policy(board.state()).domains] == [Domain(domain="shop", confined=True)]
     change(board, confined=False)
     assert not network_policy(board.state()).domains
-
-
-def test_format_5_ignores_confinement_like_an_earlier_member(tmp_path: Path) -> None:
-    board = ReplicaBoard.open(tmp_path, cluster_format=5)
-    row = change(board, isolation=Access.ON, confined=True).domain
-    assert (row.isolated, row.confined) == (True, False)
 
 
 def test_a_cell_without_confinement_gets_only_other_domains(board: ReplicaBoard) -> None:

@@ -45,6 +45,12 @@ def test_each_command_is_accepted_only_from_its_role(
     assert outcome.reason == "PermissionDenied"
 
 
+@pytest.mark.parametrize(("needed", "reason"), [(0, ""), (1, "InvalidRequest")])
+def test_a_command_is_rejected_before_its_format(board, monkeypatch, needed, reason):
+    monkeypatch.setitem(core.FROM_FORMAT, "desire_task", CLUSTER_FORMAT + needed)
+    assert board.say("user/ann", desire_task=c.DesireTask(task=a_task())).reason == reason
+
+
 def test_a_cell_registers_only_itself(board: ReplicaBoard) -> None:
     command = c.RegisterCell(cell=Cell(cell_id="c2"))
     assert board.say("cell/c1", register_cell=command).reason == "PermissionDenied"

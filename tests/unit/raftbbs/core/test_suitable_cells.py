@@ -1,7 +1,4 @@
-"""The BBS rejects a placement on a cell that would ignore a field or expose its host.
-
-A brain of an earlier release knows neither rule, so `apply` must enforce them.
-"""
+"""The BBS rejects a placement on a cell that would ignore a field or expose its host."""
 
 import pytest
 
@@ -10,8 +7,8 @@ from diegod.models.definitions.features import CELL_FEATURES
 from diegod.v1.record_pb2 import Cell, HostFolder, PlacementNeeds
 from tests.unit.raftbbs.core.replica_board import ReplicaBoard, a_task, an_lrp
 
-FORMAT_2 = Cell(backend="runc")
-FORMAT_3 = Cell(backend="runc", os="linux")
+NO_FEATURES = Cell(backend="runc")
+ONLY_SECRETS = Cell(backend="runc", os="linux", features=["secrets"])
 CURRENT = Cell(backend="runc", os="linux", features=sorted(CELL_FEATURES))
 LISTING = Cell(features=sorted(CELL_FEATURES), rootfs_paths=[HostFolder(path="/srv/roots")])
 SECRETS = PlacementNeeds(features=["secrets"])
@@ -45,26 +42,21 @@ def _place_instance(board, needs):
 
 @pytest.mark.parametrize("place", [_place_task, _place_instance])
 @pytest.mark.parametrize(
-    ("cluster_format", "cell", "needs", "reason"),
+    ("cell", "needs", "reason"),
     [
-        (4, FORMAT_2, PlacementNeeds(), ""),
-        (4, FORMAT_2, SECRETS, "ResourceConflict"),
-        (4, FORMAT_3, SECRETS, ""),
-        (4, CURRENT, SECRETS, ""),
-        (4, FORMAT_3, PlacementNeeds(features=["host-access"]), "ResourceConflict"),
-        (4, CURRENT, PlacementNeeds(features=["of-a-later-release"]), "ResourceConflict"),
-        (4, FORMAT_3, HOST_PATH, "ResourceConflict"),
-        (4, CURRENT, HOST_PATH, "ResourceConflict"),
-        (4, LISTING, HOST_PATH, ""),
-        # Members of format 3 accept these placements, so every member must.
-        (3, FORMAT_2, SECRETS, ""),
-        (3, CURRENT, HOST_PATH, ""),
+        (NO_FEATURES, PlacementNeeds(), ""),
+        (NO_FEATURES, SECRETS, "ResourceConflict"),
+        (ONLY_SECRETS, SECRETS, ""),
+        (CURRENT, SECRETS, ""),
+        (ONLY_SECRETS, PlacementNeeds(features=["host-access"]), "ResourceConflict"),
+        (CURRENT, PlacementNeeds(features=["of-a-later-release"]), "ResourceConflict"),
+        (ONLY_SECRETS, HOST_PATH, "ResourceConflict"),
+        (CURRENT, HOST_PATH, "ResourceConflict"),
+        (LISTING, HOST_PATH, ""),
     ],
 )
-def test_a_placement_on_an_unsuitable_cell_is_rejected_from_format_4(
-    tmp_path, place, cluster_format, cell, needs, reason
-):
-    board = ReplicaBoard.open(tmp_path, cluster_format=cluster_format).with_brain()
+def test_a_placement_on_an_unsuitable_cell_is_rejected(tmp_path, place, cell, needs, reason):
+    board = ReplicaBoard.open(tmp_path).with_brain()
     register = c.RegisterCell(cell=cell)
     register.cell.cell_id = "c1"
     board.say("cell/c1", register_cell=register)

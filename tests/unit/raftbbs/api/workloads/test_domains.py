@@ -77,13 +77,6 @@ async def test_egress_rules_are_retained_until_they_are_set_again(tmp_path: Path
         assert not (await service.upsert(request, ANN)).domain.egress_rules
 
 
-def test_format_2_ignores_egress_rules_like_an_earlier_member(tmp_path: Path) -> None:
-    board = ReplicaBoard.open(tmp_path, cluster_format=2)
-    upsert = c.UpsertDomain(domain="shop", egress=DomainEgress(rules=[EgressRule()]))
-    (outcome,) = board.entry(c.Command(by="user/ann", upsert_domain=upsert)).outcomes
-    assert not outcome.domain.egress_rules
-
-
 async def test_the_workloads_of_a_domain_are_counted(tmp_path: Path) -> None:
     async with running(tmp_path / "m1") as bbs:
         tasks, lrps = bbs.tasks, bbs.lrps

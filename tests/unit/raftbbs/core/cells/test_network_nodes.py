@@ -13,7 +13,7 @@ from diegod.raftbbs.core.stored_text import RESTORED
 from diegod.raftbbs.store.identity import StoreIdentity, Voter
 from diegod.raftbbs.store.verification import verify
 from diegod.v1.record_pb2 import ContainerSubnet, NetworkNode
-from tests.unit.raftbbs.core.replica_board import ReplicaBoard
+from tests.unit.raftbbs.core.replica_board import ReplicaBoard, a_task
 
 ONLY = "10.48.0.0/23"
 DAY_S = 24 * 3600
@@ -56,22 +56,6 @@ def test_a_cell_cannot_submit_a_node_that_was_not_validated(board: ReplicaBoard)
     assert join(board.with_cell("c1"), "c1", by="cell/c1").reason == Reason.PERMISSION_DENIED
 
 
-def test_format_3_stores_no_node_and_no_address(tmp_path: Path) -> None:
-    board = ReplicaBoard.open(tmp_path, cluster_format=3).with_brain().with_cell("c1")
-    assert join(board, "c1").reason == Reason.INVALID_REQUEST
-    report = board.say("cell/c1", report_address=c.ReportAddress(instance_guid="i1"))
-    assert report.reason == Reason.INVALID_REQUEST
-    revision = board.say(
-        "user/ann", desire_task={"task": {"task_guid": "t", "domain": "d"}}
-    ).revision
-    place = c.PlaceTask(task_guid="t", row_revision=revision, cell_id="c1", cell_incarnation=1)
-    attempt = board.say("brain/b1", place_task=place).task.attempt
-    start = c.StartTask(task_guid="t", attempt=attempt, container_address="10.48.0.2")
-    task = board.say("cell/c1", start_task=start).task
-    assert (task.cell_id, task.container_address) == ("c1", "")
-    board.environment.close()
-
-
 def test_a_conflict_names_the_overlap_and_the_setting(board: ReplicaBoard) -> None:
     join(board, "c1")
     subnet = subnet_of(join(board, "c2", subnet="10.48.1.0/24", in_use=True))
@@ -108,3 +92,14 @@ def test_a_restore_retains_allotments_and_restarts_reservations(board: ReplicaBo
     begin_epoch(board.environment, identity, RESTORED, board.at_ns, finish_log=False)
     assert subnet_of(join(board, "c2")).allotted == "10.7.0.0/23"
     assert not subnet_of(join(board, "c3")).allotted
+
+
+@pytest.mark.parametrize(("reported", "stored"), [("10.48.0.2", "10.48.0.2"), ("10.48", "")])
+def test_a_running_task_has_its_containers_address(tmp_path, reported, stored):
+    board = ReplicaBoard.open(tmp_path).with_brain().with_cell("c1")
+    revision = board.say("user/ann", desire_task={"task": a_task("t")}).revision
+    place = c.PlaceTask(task_guid="t", row_revision=revision, cell_id="c1", cell_incarnation=1)
+    attempt = board.say("brain/b1", place_task=place).task.attempt
+    start = c.StartTask(task_guid="t", attempt=attempt, container_address=reported)
+    task = board.say("cell/c1", start_task=start).task
+    assert (task.cell_id, task.container_address) == ("c1", stored)

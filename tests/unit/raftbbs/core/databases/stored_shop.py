@@ -1,12 +1,15 @@
 """Writes the parts of the database `shop` to a real store, one request of a client at a time."""
 
 from copy import deepcopy
+from unittest.mock import patch
 
 from diegod.engines.postgres import POSTGRES
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.databases.servers import TOOLS_FILE, TOOLS_HEADER
 from diegod.models.definitions.built_images import built_rootfs
 from diegod.raftbbs.api.workloads.lrps import _encoded
+from diegod.raftbbs.core.databases.effects import missing_records
+from diegod.raftbbs.store.state import StateWriter
 from diegod.specs.databases.parts import database_parts
 from diegod.v1.database_pb2 import Database, DatabaseOperation
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -46,9 +49,14 @@ def other_service():
     return LrpDefinition(process_guid="shop", instances=1, rootfs="docker://debian", action=action)
 
 
+def without_records():
+    """Decide commands as release 0.5 did, which stored only the parts and did not check them."""
+    return patch("diegod.raftbbs.core.with_databases", lambda view, decision, context: decision)
+
+
 class StoredShop:
-    def __init__(self, path, cluster_format=7):
-        self.board = ReplicaBoard.open(path, cluster_format=cluster_format)
+    def __init__(self, path):
+        self.board = ReplicaBoard.open(path)
         self.board.with_brain().with_cell()
 
     @property
@@ -67,8 +75,11 @@ class StoredShop:
         assert not outcome.reason, outcome.message
         return outcome
 
-    def upgrade(self):
-        assert not self.board.say("bbs/m1", raise_format={"cluster_format": 7}).reason
+    def add_missing_records(self):
+        """Do what the migration of an old store does."""
+        with self.board.environment.begin_write() as transaction:
+            state = StateWriter(self.board.tables, transaction, history_changes=1000)
+            state.write_records([*missing_records(state, self.board.at_ns)], state.now.revision)
 
     def set_secret(self, *keys, removed=(), name="db_shop"):
         values = dict.fromkeys(keys or [POSTGRES.data_format], b"1")

@@ -16,6 +16,7 @@ from tests.unit.raftbbs.core.databases.stored_shop import (
     scale,
     server,
     with_tools,
+    without_records,
 )
 
 
@@ -109,7 +110,7 @@ def test_any_tools_can_start_on_a_new_volume(shop):
     assert shop.record.tools_version == 1
 
 
-def test_a_client_of_0_5_stores_the_trial_again_without_effect(shop):
+def test_a_client_with_older_tools_stores_the_trial_again_without_effect(shop):
     trial = parts().trial
     row = {"name": trial.name, "domain": "default"}
 
@@ -140,28 +141,31 @@ def test_the_same_name_is_free_in_another_domain(shop):
 
 
 def test_a_fault_from_0_5_blocks_no_other_change(tmp_path):
-    shop = StoredShop(tmp_path, cluster_format=6).create(tools=1)
-    shop.do(**scale(2))
-    shop.upgrade()
+    with without_records():
+        shop = StoredShop(tmp_path).create(tools=1)
+        shop.do(**scale(2))
+    shop.add_missing_records()
     assert not shop.control("RESTART").reason
     assert is_rejected(shop, scale(3), "lrp stop shop")
     shop.do(**scale(1))
 
 
 def test_a_server_whose_command_was_changed_in_0_5_is_still_protected(tmp_path):
-    shop = StoredShop(tmp_path, cluster_format=6).create()
-    shop.do(**changed(action={"run": {"path": "wrapper"}}))
-    shop.upgrade()
+    with without_records():
+        shop = StoredShop(tmp_path).create()
+        shop.do(**changed(action={"run": {"path": "wrapper"}}))
+    shop.add_missing_records()
     shop.do(**changed(action={"run": {"path": "wrapper"}}, memory_mb=900))
     assert is_rejected(shop, desire(other_service()), "db show shop")
     assert is_rejected(shop, scale(2), "lrp stop shop")
 
 
 def test_a_service_that_got_the_name_in_0_5_still_works(tmp_path):
-    shop = StoredShop(tmp_path, cluster_format=6).create(tools=1)
-    shop.bind("web")
-    shop.do(**desire(other_service()))
-    shop.upgrade()
+    with without_records():
+        shop = StoredShop(tmp_path).create(tools=1)
+        shop.bind("web")
+        shop.do(**desire(other_service()))
+    shop.add_missing_records()
     shop.do(**scale(5))
     shop.do(**REMOVE)
     shop.do(**desire(server()))

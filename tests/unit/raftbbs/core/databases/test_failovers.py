@@ -15,14 +15,15 @@ from tests.unit.raftbbs.core.databases.stored_shop import (
     StoredShop,
     desire,
     server,
+    without_records,
 )
 
 
 class Members(StoredShop):
     """Member N runs on the cell cN, and member 0 is the primary."""
 
-    def __init__(self, path, cluster_format=7):
-        super().__init__(path, cluster_format)
+    def __init__(self, path):
+        super().__init__(path)
         self.board.with_cell("c0").with_cell("c2")
         self.build_image()
         self.set_secret()
@@ -128,10 +129,10 @@ def test_a_stopped_database_needs_no_primary_and_has_time_to_start(shop):
     assert (shop.alarms(20), shop.alarms(40)) == ([], ["database_no_primary"])
 
 
-def test_an_upgrade_records_the_primary_of_format_6(tmp_path):
-    shop = Members(tmp_path, cluster_format=6)
-    assert not shop.row(0).ready_revision  # a member of 0.5 must write the same bytes
-    shop.upgrade()
+def test_the_missing_record_of_three_members_gets_their_primary(tmp_path):
+    with without_records():
+        shop = Members(tmp_path)
+    shop.add_missing_records()
     shop.lose(0)
     shop.report("start", 1, routable=True)
     assert shop.history() == [("c0", "c1", "CELL_MISSING")]

@@ -1,12 +1,12 @@
 """A database's record follows its parts, whichever client or release has written them."""
 
+from contextlib import nullcontext
+
 import pytest
 
 from diegod.database_tools.layout import REPOSITORY_KEY, RESTORING_KEY
 from diegod.engines.postgres import POSTGRES
-from diegod.raftbbs.backup.new_epoch import begin_epoch
-from diegod.raftbbs.core.stored_text import RESTORED
-from diegod.raftbbs.store.identity import StoreIdentity, Voter
+from diegod.raftbbs.core.databases.effects import missing_records
 from diegod.specs.databases.credentials import Binding
 from diegod.status.database_notes import finishing_command
 from diegod.v1.audit_pb2 import AuditEntry
@@ -22,6 +22,7 @@ from tests.unit.raftbbs.core.databases.stored_shop import (
     other_service,
     rootfs,
     server,
+    without_records,
 )
 from tests.unit.raftbbs.core.replica_board import BEGIN, SECOND
 
@@ -66,14 +67,13 @@ def test_the_record_follows_the_steps_of_a_client_of_0_5(shop):
     assert shop.record is None
 
 
-@pytest.mark.parametrize("cluster_format", [6, 7])
-def test_volume_rm_is_no_reason_to_delete_the_key_of_an_archive(tmp_path, cluster_format):
-    shop = StoredShop(tmp_path, cluster_format).create()
-    shop.set_secret(REPOSITORY_KEY)
-    shop.do(**REMOVE)
-    shop.do(**DELETE_VOLUME)
-    if cluster_format == 6:
-        shop.upgrade()
+@pytest.mark.parametrize("release", [without_records, nullcontext])
+def test_volume_rm_is_no_reason_to_delete_the_key_of_an_archive(shop, release):
+    with release():
+        shop.create().set_secret(REPOSITORY_KEY)
+        shop.do(**REMOVE)
+        shop.do(**DELETE_VOLUME)
+    shop.add_missing_records()
     assert shop.operation == "NONE"
 
 
@@ -241,7 +241,6 @@ def replaced(shop):
     shop.do(**desire(other_service()))
 
 
-@pytest.mark.parametrize("is_backup", [False, True])
 @pytest.mark.parametrize(
     ("steps", "has_server", "memory_mb", "replicas", "operation"),
     [
@@ -256,19 +255,12 @@ def replaced(shop):
         (replaced, False, 0, 1, "NONE"),
     ],
 )
-def test_a_database_of_0_5_gets_its_record_with_format_7(
-    tmp_path, is_backup, steps, has_server, memory_mb, replicas, operation
-):
-    shop = StoredShop(tmp_path, cluster_format=6)
-    steps(shop)
-    assert shop.record is None  # a member of 0.5 must write the same bytes
-    assert "format 7" in shop.attempt(update_database=SHOP).message
-    if is_backup:
-        identity = StoreIdentity("cluster", "prod", "m1", "s2", (Voter("m1", "", ""),), epoch=2)
-        begin_epoch(shop.board.environment, identity, RESTORED, 0, finish_log=False)
-    revision = shop.board.state().counters().revision
+def test_a_database_of_0_5_gets_its_record(shop, steps, has_server, memory_mb, replicas, operation):
+    with without_records():
+        steps(shop)
+    assert shop.record is None
 
-    shop.upgrade()
+    shop.add_missing_records()
 
     record = shop.record
     assert (record.has_server, record.memory_mb, record.replicas) == (
@@ -281,7 +273,7 @@ def test_a_database_of_0_5_gets_its_record_with_format_7(
         2048,
         int(has_server),
     )
-    assert shop.board.changes_after(revision) == []  # so nothing restarts
+    assert not [*missing_records(shop.board.state(), shop.board.at_ns)]
 
 
 def test_the_settings_follow_the_server_and_outlast_it(shop):

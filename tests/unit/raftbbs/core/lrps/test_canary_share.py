@@ -69,25 +69,3 @@ def test_the_canaries_of_a_superseded_version_lose_their_share(web):
     canaries = web.row().definition_revision
     assert not web.desire(b"v3", update=POLICY)
     assert split_of(web.row()) == shared(web, 5, abandoned_revision=canaries)
-
-
-def test_a_share_that_a_leader_of_format_3_stored_changes_no_decision(tmp_path):
-    """Members of format 3 store the field without interpreting it, and all rows must match."""
-    board = ReplicaBoard.open(tmp_path, cluster_format=3).with_brain()
-    web = Web(board)
-    try:
-        assert not web.desire(b"v1", update=POLICY)
-        assert not web.brain("finish_rollout")
-        assert not web.desire(b"v2", update=POLICY)
-        for step in (
-            lambda: web.desire(b"v3", update=POLICY),
-            lambda: web.control(Verb.RESTART).reason,
-            lambda: web.brain("fail_rollout"),
-            lambda: web.desire(b"v4", update=POLICY),
-            lambda: web.control(Verb.ROLLBACK).reason,
-        ):
-            assert not step()
-            rollout = web.row().rollout
-            assert (rollout.abandoned_canary_revision, rollout.promoted) == (0, False)
-    finally:
-        board.environment.close()

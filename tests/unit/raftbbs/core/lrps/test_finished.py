@@ -11,8 +11,8 @@ from tests.unit.raftbbs.core.lrps.test_instances import created, repair, running
 from tests.unit.raftbbs.core.replica_board import ReplicaBoard, an_lrp
 
 
-def board_with(directory: Path, on_success: str, cluster_format: int = 4) -> ReplicaBoard:
-    board = ReplicaBoard.open(directory, cluster_format=cluster_format).with_brain().with_cell("c1")
+def board_with(directory: Path, on_success: str) -> ReplicaBoard:
+    board = ReplicaBoard.open(directory).with_brain().with_cell("c1")
     lrp = an_lrp(instances=1)
     lrp.crash_policy.on_success = lrp.crash_policy.OnSuccess.Value(on_success)
     assert not board.say(
@@ -37,15 +37,6 @@ def test_only_a_successful_exit_under_the_finish_policy_is_final(
     row = exited(board, running(board), succeeded=succeeded)
     assert (row.state, row.finished, row.crash_count) == (ActualLrp.CRASHED, finished, not finished)
     assert bool(repair(board, "unclaim_instance", row).reason) == finished
-
-
-def test_format_3_stores_neither_health_nor_a_finished_instance(tmp_path: Path) -> None:
-    board = board_with(tmp_path, "FINISH", cluster_format=3)
-    row = running(board)
-    start = c.StartInstance(instance_guid=row.instance_guid, health="HEALTHY", health_reason="x")
-    stored = board.say("cell/c1", start_instance=start).actual_lrp
-    assert (stored.state, stored.health, stored.health_reason) == (ActualLrp.RUNNING, 0, "")
-    assert not exited(board, row).finished
 
 
 def test_a_finished_instance_cancels_a_replacement_that_has_not_started(tmp_path: Path) -> None:

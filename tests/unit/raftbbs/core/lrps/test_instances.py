@@ -112,16 +112,15 @@ def test_a_crash_is_counted_and_takes_the_instance_off_its_cell(board: ReplicaBo
     assert (again.state, again.crash_count) == (ActualLrp.UNCLAIMED, 1)
 
 
-@pytest.mark.parametrize(("cluster_format", "stored"), [(6, ""), (7, "exited")])
-def test_a_crashs_summary_is_stored_from_format_7(tmp_path, cluster_format, stored):
-    board = with_web(ReplicaBoard.open(tmp_path, cluster_format=cluster_format))
+def test_a_crashs_summary_is_stored(tmp_path):
+    board = with_web(ReplicaBoard.open(tmp_path))
     row = running(board)
     crash = c.CrashInstance(
         instance_guid=row.instance_guid, crash_reason="exited; boom", crash_summary="exited"
     )
     crashed = board.say("cell/c1", crash_instance=crash).actual_lrp
     again = repair(board, "unclaim_instance", crashed).actual_lrp
-    assert (crashed.crash_summary, again.crash_summary) == (stored, stored)
+    assert (crashed.crash_summary, again.crash_summary) == ("exited", "exited")
 
 
 def test_a_long_run_resets_the_crash_count(board: ReplicaBoard) -> None:

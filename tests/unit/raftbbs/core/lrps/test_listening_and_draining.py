@@ -1,30 +1,24 @@
-"""From format 4 on, the BBS stores open ports, why a start is slow, and `may_finish_requests`."""
+"""The BBS stores open ports, why a start is slow, and `may_finish_requests`."""
 
 from pathlib import Path
-
-import pytest
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.v1.record_pb2 import ActualLrp, Listening
 from tests.unit.raftbbs.core.lrps.test_finished import board_with, exited
 from tests.unit.raftbbs.core.lrps.test_instances import placed, repair, running
 
-pytestmark = pytest.mark.parametrize("cluster_format", [3, 4])
 
-
-def test_open_ports_are_stored_from_format_4(tmp_path: Path, cluster_format: int) -> None:
-    board = board_with(tmp_path, "CRASH", cluster_format)
+def test_open_ports_are_stored(tmp_path: Path) -> None:
+    board = board_with(tmp_path, "CRASH")
     row = running(board)
     start = c.StartInstance(instance_guid=row.instance_guid, listening=Listening(open_ports=[80]))
     stored = board.say("cell/c1", start_instance=start).actual_lrp
-    assert stored.HasField("listening") is (cluster_format == 4)
+    assert stored.listening.open_ports == [80]
     assert not exited(board, row).HasField("listening")
 
 
-def test_the_reason_for_a_slow_start_is_stored_from_format_4(
-    tmp_path: Path, cluster_format: int
-) -> None:
-    board = board_with(tmp_path, "CRASH", cluster_format)
+def test_the_reason_for_a_slow_start_is_stored(tmp_path: Path) -> None:
+    board = board_with(tmp_path, "CRASH")
     guid = placed(board).instance_guid
     board.say("cell/c1", claim_instance=c.ClaimInstance(instance_guid=guid))
     report = c.ReportAddress(instance_guid=guid, unready_reason="refused")
@@ -32,14 +26,14 @@ def test_the_reason_for_a_slow_start_is_stored_from_format_4(
     stored = board.state().actual_lrp(guid)
     assert stored is not None
     assert stored.state == ActualLrp.CLAIMED
-    assert stored.unready_reason == ("refused" if cluster_format == 4 else "")
+    assert stored.unready_reason == "refused"
     started = board.say("cell/c1", start_instance=c.StartInstance(instance_guid=guid)).actual_lrp
     assert started.unready_reason == ""
 
 
-def test_a_stopping_instance_may_finish_its_requests(tmp_path: Path, cluster_format: int) -> None:
-    board = board_with(tmp_path, "CRASH", cluster_format)
+def test_a_stopping_instance_may_finish_its_requests(tmp_path: Path) -> None:
+    board = board_with(tmp_path, "CRASH")
     start = c.StartInstance(instance_guid=running(board).instance_guid, routable=False)
     row = board.say("cell/c1", start_instance=start).actual_lrp
     stored = repair(board, "retire_instance", row).actual_lrp
-    assert (stored.stopping, stored.may_finish_requests) == (True, cluster_format == 4)
+    assert (stored.stopping, stored.may_finish_requests) == (True, True)

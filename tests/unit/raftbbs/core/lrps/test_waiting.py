@@ -180,15 +180,3 @@ def test_no_version_waits_for_a_brain_that_would_never_release_it(board: Replica
     web.brain("finish_rollout")
     web.desire(b"v2", depends_on=ON_JOB)
     assert web.row().version == 2
-
-
-def test_no_version_waits_before_cluster_format_4(tmp_path: Path) -> None:
-    board = ReplicaBoard.open(tmp_path, cluster_format=3).with_brain(WAITING_VERSIONS)
-    try:
-        web = Web(board)
-        web.desire(b"v1")
-        web.brain("finish_rollout")
-        web.desire(b"v2", depends_on=ON_JOB)
-        assert web.row().version == 2
-    finally:
-        board.environment.close()

@@ -1,10 +1,8 @@
 """Moves, conversions and the options of a replicated volume."""
 
-from diegod.raftbbs.core import RULES
-from tests.unit.raftbbs.core.replica_board import ReplicaBoard
-from tests.unit.raftbbs.core.replication.replicated_volume import CONFLICT, OF_REPLICATION, accepted
+from tests.unit.raftbbs.core.replication.replicated_volume import CONFLICT, accepted
 from tests.unit.raftbbs.core.resources.test_volume_refills import register
-from tests.unit.raftbbs.core.resources.test_volumes import create, use
+from tests.unit.raftbbs.core.resources.test_volumes import create
 
 LAST = {"generation": 1, "sequence": 7}
 
@@ -104,14 +102,3 @@ def test_creating_a_volume_again_compares_only_the_specified_options(data):
     assert create(data.board, cell_id="c1").unchanged
     assert create(data.board, cell_id="c1", replicas=2).unchanged
     assert create(data.board, cell_id="c1", replicas=3).reason == "ResourceExists"
-
-
-def test_format_3_stores_no_replication(tmp_path):
-    board = ReplicaBoard.open(tmp_path, cluster_format=3).with_cell("c1").with_cell("c2")
-    volume = accepted(create(board, replicas=2, max_loss_ms=60_000)).volume
-    assert (volume.replicas, volume.max_loss_ms) == (0, 0)
-    assert create(board, replicas=3).unchanged
-    use(board, folder="f1")
-    moving = board.say("user/ann", move_volume={"name": "data", "cell_id": "c2"}).volume
-    assert not moving.folders[0].HasField("replication")
-    assert {RULES[kind].from_format for kind in OF_REPLICATION} == {4}

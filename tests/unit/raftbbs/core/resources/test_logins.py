@@ -44,13 +44,6 @@ def test_a_password_appears_in_no_change_or_outcome(board: ReplicaBoard) -> None
     assert "hush" not in str(applied.outcomes[0])
 
 
-def test_logins_are_rejected_until_every_member_supports_them(tmp_path: Path) -> None:
-    board = ReplicaBoard.open(tmp_path, cluster_format=2)
-    (outcome,) = board.entry(_save("ann")).outcomes
-    assert outcome.reason == "InvalidRequest"
-    assert "save_login requires cluster format 3" in outcome.message
-
-
 def test_logins_survive_a_restore(board: ReplicaBoard) -> None:
     board.entry(_save("ann"))
     birth = StoreIdentity("cluster", "prod", "m1", "s2", (Voter("m1", "", ""),), epoch=2)

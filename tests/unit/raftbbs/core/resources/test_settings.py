@@ -1,4 +1,4 @@
-"""Settings in the BBS, and the placements that they allow. An earlier brain knows neither."""
+"""Settings in the BBS, and the placements that they allow."""
 
 import pytest
 
@@ -11,8 +11,8 @@ from tests.unit.raftbbs.core.replica_board import ReplicaBoard, a_task
 CONFLICT, NOT_FOUND = "ResourceConflict", "ResourceNotFound"
 
 
-def open_board(directory, cluster_format=4):
-    board = ReplicaBoard.open(directory, cluster_format=cluster_format).with_brain()
+def open_board(directory):
+    board = ReplicaBoard.open(directory).with_brain()
     for cell_id in ("c1", "c2"):
         cell = Cell(cell_id=cell_id, features=sorted(CELL_FEATURES))
         board.say(f"cell/{cell_id}", register_cell=c.RegisterCell(cell=cell))
@@ -112,10 +112,3 @@ def test_a_removed_cell_loses_its_grants_but_not_its_data(board):
     board.say("user/ann", control_cell=c.ControlCell(cell_id="c1", verb=ControlCellRequest.REMOVE))
     assert stored(board) == {"c2": ["path=/srv"]}
     assert place(board, "t2", "/srv", "c2") == CONFLICT
-
-
-def test_format_3_decides_like_an_earlier_member(tmp_path):
-    board = open_board(tmp_path, cluster_format=3)
-    assert put(board, "path=/a").reason == "InvalidRequest"
-    assert place(board, "t1", "/a", "c1") == ""
-    assert stored(board, "path-locations") == {}

@@ -32,13 +32,12 @@ def test_adding_the_first_user_makes_the_caller_an_admin(board: ReplicaBoard) ->
     assert _known(board) == {"ann": (User.ADMIN, []), "bob": (User.READER, ["pay", "shop"])}
 
 
-@pytest.mark.parametrize(("cluster_format", "is_recognized"), [(3, False), (4, True)])
-def test_a_repeated_request_changes_nothing_from_format_4(tmp_path, cluster_format, is_recognized):
-    board = ReplicaBoard.open(tmp_path, cluster_format=cluster_format)
+def test_a_repeated_request_changes_nothing(tmp_path):
+    board = ReplicaBoard.open(tmp_path)
     first = _save("bob", User.READER, "shop")
     others = _save("bob", User.READER), _save("bob", User.ADMIN), _save("bob", User.ADMIN, by="bob")
     outcomes = board.entry(first, first, *others).outcomes
-    assert [each.unchanged for each in outcomes] == [False, is_recognized, False, False, False]
+    assert [each.unchanged for each in outcomes] == [False, True, False, False, False]
 
 
 def test_at_least_one_admin_must_remain(board: ReplicaBoard) -> None:

@@ -147,16 +147,15 @@ def test_a_moving_volume_stays_on_its_source_until_the_target_has_the_data(
     assert not use(board, "c2", "f2").reason
 
 
-@pytest.mark.parametrize(("cluster_format", "generation"), [(3, "f3"), (4, "f1")])
-def test_moves_keep_the_generation(tmp_path: Path, cluster_format: int, generation: str) -> None:
-    board = ReplicaBoard.open(tmp_path, cluster_format=cluster_format)
+def test_moves_keep_the_generation(tmp_path: Path) -> None:
+    board = ReplicaBoard.open(tmp_path)
     board = board.with_cell("c1").with_cell("c2")
     create(board)
     use(board, "c1", "f1")
     take(board, "c2", move(board, "c2").volume.folders[0].move)
     asked = move(board, "c1").volume.folders[0].move
     [folder] = take(board, "c1", asked, folder_id="f3", copied_from="f2").volume.folders
-    assert (folder.folder_id, generation_of(folder)) == ("f3", generation)
+    assert (folder.folder_id, generation_of(folder)) == ("f3", "f1")
 
 
 def test_the_copy_from_a_cancelled_move_is_rejected(board: ReplicaBoard) -> None:
@@ -246,15 +245,10 @@ def test_one_lost_directory_can_be_abandoned_without_the_others(board: ReplicaBo
     assert not use(board, "c1", "f3").reason, "the volume is not tied to the missing cell"
 
 
-@pytest.mark.parametrize(
-    ("cluster_format", "stored"), [(3, (Volume.NAMED, "")), (4, (Volume.BIND_MOUNT, "other"))]
-)
-def test_origin_and_partner_are_recorded_from_format_4(
-    tmp_path: Path, cluster_format: int, stored: tuple[int, str]
-) -> None:
-    board = ReplicaBoard.open(tmp_path, cluster_format=cluster_format)
+def test_origin_and_partner_are_recorded(tmp_path: Path) -> None:
+    board = ReplicaBoard.open(tmp_path)
     create(board, name="old")
     for name in ("new", "old"):
         volume = create(board, name=name, origin=Volume.BIND_MOUNT, placed_with="other").volume
-        assert (volume.origin, volume.placed_with) == stored
+        assert (volume.origin, volume.placed_with) == (Volume.BIND_MOUNT, "other")
         assert create(board, name=name, origin=Volume.ANONYMOUS).unchanged

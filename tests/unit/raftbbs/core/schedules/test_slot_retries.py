@@ -267,15 +267,3 @@ def test_a_slot_never_exceeds_its_retries_or_runs_after_a_success(
             slot.append(now)
     assert all(len(set(each)) == len(each) <= 1 + retries for each in runs.values())
     board.environment.close()
-
-
-def test_retries_are_disabled_until_every_member_supports_them(tmp_path: Path) -> None:
-    """A member of the first release stores unknown schedule fields, but does not act on them."""
-    board = ReplicaBoard.open(tmp_path, cluster_format=2).with_brain().with_cell("c1")
-    desire(board)
-    fire(board)
-    row = schedule(board)
-    assert (row.retries, row.retries_left, len(row.last_task_guids)) == (2, 0, 0)
-    fail(board, FIRST)
-    assert "requires cluster format 3" in retry(board).message
-    board.environment.close()

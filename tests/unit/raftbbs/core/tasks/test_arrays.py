@@ -133,7 +133,7 @@ def test_an_outdated_or_misdirected_command_is_rejected(arrays, kind):
     assert arrays.brain(kind, "a_1").reason == Reason.INVALID_STATE_TRANSITION
 
 
-def test_an_earlier_brain_cannot_place_or_fail_an_array(arrays):
+def test_an_array_cannot_be_placed_or_failed(arrays):
     arrays.desire("1-2")
     placed = arrays.brain("place_task", cell_id="c1", cell_incarnation=1)
     arrays.converge()
