@@ -63,6 +63,9 @@ from diegod.models.settings.table import setting_key
 from diegod.raftbbs.core.view import View
 from diegod.v1.record_pb2 import Setting
 
+OLDEST_FORMAT = 7
+#: The release that has `OLDEST_FORMAT`.
+PREVIOUS_RELEASE = "0.6"
 FIRST_RELEASE = 2
 FORMAT_3 = 3
 FORMAT_4 = 4
