@@ -56,8 +56,7 @@ from diegod.cellruntime.volumes.replication.manager import VolumeReplication
 from diegod.cellruntime.volumes.replication.standby_images import StandbyImages
 from diegod.cellruntime.volumes.upkeep import Loop, VolumeUpkeep
 from diegod.cellruntime.volumes.users import DirectoryUsers
-from diegod.contracts.adapters import as_host_repair
-from diegod.contracts.backend import BackendError, ContainerBackend, ReopensLog
+from diegod.contracts.backend import BackendError, ContainerBackend, ReopensLog, RepairsHost
 from diegod.models.definitions.features import CACHE_MOUNTS, OUTPUT_IMAGES
 from diegod.models.logs.owners import log_owner
 from diegod.models.network.host_port import host_of
@@ -414,8 +413,8 @@ class Agent:
         if any(isinstance(backend, ReopensLog) for backend in backends):
             yield "rotation", self._rotation.keep_rotating()
         for backend in backends:
-            if (repair := as_host_repair(backend)) is not None:
-                yield "guard", repair.repair_host(self.row.report_notice)
+            if isinstance(backend, RepairsHost):
+                yield "guard", backend.repair_host(self.row.report_notice)
         if self._parts.services is not None:
             yield "services", self._run_service_discovery(self._parts.services)
         if self._host.busy_ports is not None:

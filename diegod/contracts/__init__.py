@@ -1,9 +1,9 @@
 """The interfaces that plugins implement.
 
 These are container backends, health checks, placement strategies and filters, volume drivers,
-route emitters, builders and database engines. The package is pure: it contains only protocols, the
-small values that they exchange, and adapters for former method names. Together with
-`diegod.plugins` it is the public API for plugin authors.
+route emitters, builders and database engines. The package is pure: it contains only protocols and
+the small values that they exchange. Together with `diegod.plugins` it is the public API for plugin
+authors.
 
 Does not belong here: implementations, and plugin discovery (`diegod.plugins`).
 """
@@ -11,7 +11,7 @@ Does not belong here: implementations, and plugin discovery (`diegod.plugins`).
 #: The major version of these interfaces. A plugin for another major version is rejected.
 INTERFACE_VERSION = 1
 #: The minor version, which counts compatible additions. A plugin that needs them declares "1.3".
-#: Version 1.2 added the current names of the methods that `adapters` lists.
+#: Version 1.2 renamed the methods that `diegod.plugins.renamed_methods` lists.
 #: Version 1.3 added `network` and `ContainerSpec.extra_hosts`.
 #: Version 1.4 added `Mount.subpath`, the owner of a tmpfs, devices, sysctls and `privileged`.
 #: It also added `published_ports`, `network_mode` and `network_owner`.

@@ -564,35 +564,3 @@ class SupportsUdpForwarding(Protocol):
 
         If an instance has been removed from the targets, move its flows to another instance.
         """
-
-
-# Former names. `diegod.contracts.adapters` supports backends that implement the former methods.
-
-DatagramPort = UdpPort
-
-
-@runtime_checkable
-class GuardsHost(Protocol):
-    """The former form of `RepairsHost`."""
-
-    async def guard(self, tell: Callable[[str], None]) -> None:
-        """See `RepairsHost.repair_host`."""
-
-
-@runtime_checkable
-class LeadsToServices(Protocol):
-    """The former form of `SupportsServiceRouting`."""
-
-    def service_network(self) -> ServiceNetwork:
-        """See `SupportsServiceRouting.service_network`."""
-
-    async def lead_to_services(self, ports: ServicePorts | None) -> None:
-        """See `SupportsServiceRouting.configure_service_routing`."""
-
-
-@runtime_checkable
-class LeadsDatagrams(Protocol):
-    """The former form of `SupportsUdpForwarding`."""
-
-    async def lead_datagrams(self, ports: Sequence[UdpPort]) -> None:
-        """See `SupportsUdpForwarding.set_udp_forwarding`."""

@@ -10,7 +10,7 @@ Does not belong here: which service owns a route and which instances are ready. 
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, fields
-from typing import TYPE_CHECKING, Literal, Protocol, runtime_checkable
+from typing import Literal, Protocol, runtime_checkable
 
 from diegod.models.network.host_port import join_host_port
 from diegod.models.network.traffic import RequestCounts
@@ -181,12 +181,6 @@ class RouteEmitter(Protocol):
 
     async def close(self) -> None:
         """Release resources when the router exits. Leave the proxy running for the next router."""
-
-    if not TYPE_CHECKING:  # type checkers must not require the former name
-
-        async def look(self) -> None:
-            """Call `check`. This is its former name."""
-            await self.check()
 
 
 @runtime_checkable

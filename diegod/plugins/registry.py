@@ -12,7 +12,9 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, TypeVar
 
 from diegod.contracts import INTERFACE_MINOR, INTERFACE_VERSION
+from diegod.contracts.backend import BackendError
 from diegod.plugins.installation import SEPARATE_BACKENDS, backend_fix
+from diegod.plugins.renamed_methods import RENAMED, checked_factory, renaming_problem
 from diegod.plugins.types import (
     BackendPlugin,
     BuilderPlugin,
@@ -56,7 +58,7 @@ class PluginState(StrEnum):
 
     READY = "ready"
     UNAVAILABLE = "unavailable"  # registered, but cannot be used on this host
-    REFUSED = "refused"  # incompatible interface version, or an invalid or duplicate name
+    REFUSED = "refused"  # incompatible interface, or an invalid or duplicate name
     BROKEN = "broken"  # its code could not be imported or its hook failed
 
 
@@ -156,6 +158,9 @@ def judged(record: object, source: PluginSource, platform: str) -> PluginEntry:
         return PluginEntry("plugin", source.distribution, source, PluginState.BROKEN, reason)
     assert isinstance(record, PluginRecord)
     state, reason = _state(record, platform)
+    if isinstance(record, BackendPlugin | RoutePlugin) and not source.built_in:
+        error = BackendError if isinstance(record, BackendPlugin) else ValueError
+        record = replace(record, factory=checked_factory(record.factory, RENAMED[kind], error))
     kept = record if state in (PluginState.READY, PluginState.UNAVAILABLE) else None
     return PluginEntry(kind, str(record.name), source, state, reason, kept)
 
@@ -174,6 +179,9 @@ def _state(record: PluginRecord, platform: str) -> tuple[PluginState, str]:
             f"this diegod provides {INTERFACE_VERSION}.{INTERFACE_MINOR}: install a compatible"
             " version"
         )
+    # If the factory is a function, only its result can be checked.
+    if problem := renaming_problem(record.factory, RENAMED.get(KINDS[type(record)], {})):
+        return PluginState.REFUSED, problem
     if isinstance(record, BackendPlugin) and record.unavailable:
         return PluginState.UNAVAILABLE, record.unavailable
     if isinstance(record, BackendPlugin) and record.platforms and platform not in record.platforms:
@@ -242,6 +250,3 @@ def _by_name(entries: Iterable[PluginEntry], kind: type[Record]) -> Mapping[str,
     return MappingProxyType(
         {entry.name: entry.record for entry in entries if isinstance(entry.record, kind)}
     )
-
-
-Source = PluginSource  # the former name

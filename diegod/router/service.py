@@ -11,7 +11,6 @@ from dataclasses import dataclass, field, replace
 
 import structlog
 
-from diegod.contracts.adapters import as_route_emitter
 from diegod.contracts.routes import (
     Certificate,
     CountsRequests,
@@ -266,7 +265,7 @@ class Router:
                 await each.emitter.close()
 
     async def _keep(self, name: str, emitting: _Emitting) -> None:
-        emitter = as_route_emitter(emitting.emitter)
+        emitter = emitting.emitter
         await emitting.news.wait()
         while True:
             if emitting.news.is_set():

@@ -146,10 +146,6 @@ class Bench:
         for agent in self._agents:
             await agent.close()
 
-    # Former names.
-    again = with_changes
-    said = wait_for_output
-
 
 def records(spec: ContainerSpec) -> list[LogRecord]:
     """Return the records in the container's log so far, or none if it has no log yet."""

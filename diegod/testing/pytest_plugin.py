@@ -30,13 +30,6 @@ _SUITES = Path(__file__).with_name("installed.py")
 _OUTCOME_KEYS = {"passed": "proved", "failed": "failed", "skipped": "left out"}
 #: How the terminal summary shows each key, in display order.
 _LABELS = {"proved": "passed", "declared": "unsupported", "left out": "skipped", "failed": "failed"}
-#: Renamed suites keep their released keys in the JSON report.
-_SUITE_KEYS = {
-    "concurrency": "at once",
-    "environment": "surroundings",
-    "interactive exec": "beside",
-    "lifecycle": "life",
-}
 #: Marks a test as unsupported, from the worker that saw the exception to the reporting process.
 _PROPERTY = "diegod-declared"
 
@@ -145,8 +138,7 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
         terminalreporter.write_line(f"{suite:<{width}}  {summary}")
     if place := config.getoption("--diegod-report"):
         kind, name = chosen(config) or ("", "")
-        by_key = {_SUITE_KEYS.get(suite, suite): dict(counts) for suite, counts in found.items()}
-        whole = {"kind": kind, "name": name, "promises": dict(sorted(by_key.items()))}
+        whole = {"kind": kind, "name": name, "promises": found}
         Path(place).write_text(json.dumps(whole, indent=2) + "\n")
 
 

@@ -10,7 +10,6 @@ from contextlib import asynccontextmanager, contextmanager
 
 import pytest
 
-from diegod.contracts.adapters import as_interactive_exec
 from diegod.contracts.backend import BackendError, ContainerBackend, Limits, ProgramNotFound
 from diegod.contracts.exec import (
     ExecOverrides,
@@ -59,10 +58,9 @@ async def _read_until(descriptor: int, end: bytes) -> bytes:
 
 def _require_exec(backend: ContainerBackend) -> SupportsInteractiveExec:
     """Return the backend's exec interface, or skip the test if it has none."""
-    executor = as_interactive_exec(backend)
-    declared(executor is not None, "start_exec")
-    assert executor is not None
-    return executor
+    declared(isinstance(backend, SupportsInteractiveExec), "start_exec")
+    assert isinstance(backend, SupportsInteractiveExec)
+    return backend
 
 
 class InteractiveExecSuite(SuiteFixtures):

@@ -16,7 +16,6 @@ from dataclasses import replace
 
 import pytest
 
-from diegod.contracts.adapters import as_route_emitter
 from diegod.contracts.routes import (
     ALL_OPTIONS,
     BasicAuth,
@@ -110,7 +109,7 @@ class RouteEmitterSuite:
         )
         for table in tables:
             await self.in_time(emitter.emit(table))
-            await self.in_time(as_route_emitter(emitter).check())
+            await self.in_time(emitter.check())
         await self.in_time(emitter.close())
 
     async def test_it_accepts_the_options_that_it_declares(
@@ -127,7 +126,7 @@ class RouteEmitterSuite:
             if name in declared
         ]
         await self.in_time(emitter.emit(RouteTable((port,), tuple(routes))))
-        await self.in_time(as_route_emitter(emitter).check())
+        await self.in_time(emitter.check())
         await self.in_time(emitter.close())
 
     async def test_it_accepts_a_withheld_route(self, emitter_factory: EmitterFactory) -> None:

@@ -9,7 +9,6 @@ import pytest_asyncio
 from diegod.cellruntime.process_backend import processes, rendezvous
 from diegod.cellruntime.process_backend.backend import ExecBackend
 from diegod.cellruntime.process_backend.rendezvous import SUPERVISOR_LOG
-from diegod.testing import suite_beside
 from diegod.testing.backend_suite import BackendFactory, PlainBackendSuite
 from diegod.testing.suite_agent_loss import AgentLossSuite
 from diegod.testing.suite_concurrency import ConcurrencySuite, FullCellSuite
@@ -63,26 +62,6 @@ class TestExecBackend(
     async def backend_factory(self, tmp_path: Path, busybox_root: str) -> BackendFactory:
         settings = {"preloaded": {"busybox": busybox_root}}
         return lambda owner: LogCheckingBackend(owner, tmp_path / owner.cell_id, settings)
-
-
-class WithFormerNames:
-    """A backend that has `run_beside` but not `start_exec`."""
-
-    def __init__(self, backend: ExecBackend) -> None:
-        self._backend = backend
-
-    def __getattr__(self, name: str) -> object:
-        if name == "start_exec":
-            raise AttributeError(name)
-        return getattr(self._backend, name)
-
-
-class TestBackendWithFormerNames(suite_beside.BesideSuite):
-    @pytest_asyncio.fixture
-    async def backend_factory(self, tmp_path: Path) -> BackendFactory:
-        return lambda owner: WithFormerNames(
-            LogCheckingBackend(owner, tmp_path / owner.cell_id, {})
-        )
 
 
 class TestExecBackendWithoutProc(LifecycleSuite, AgentLossSuite, InputSuite):

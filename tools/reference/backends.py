@@ -14,20 +14,22 @@ from .markdown import code, table
 _REPORTS = Path(__file__).parents[2] / "tests/conformance/reports"
 #: The description of each suite, in the order of the table.
 _PROMISES = {
-    "life": (
+    "lifecycle": (
         "A process starts once, its exit status or signal is reported, and its children are stopped"
     ),
     "agent loss": "Killing the cell agent at any moment loses no container and starts none twice",
-    "at once": "Concurrent calls start no container twice and leak no resources",
+    "concurrency": "Concurrent calls start no container twice and leak no resources",
     "full cell": "250 containers run at once, and a restarted agent finds and removes them all",
     "output": "Output is captured byte for byte, and is complete when the exit is reported",
-    "surroundings": (
+    "environment": (
         "Arguments, environment, working directory, user and ports match the definition"
     ),
     "file": "Files that a process wrote can be read, and files outside its container cannot",
     "ownership": "Two cells on one host never touch each other's containers",
     "exec": "Commands can run in a container, as health checks require",
-    "beside": "`diegod exec` runs a command in a running container, with or without a terminal",
+    "interactive exec": (
+        "`diegod exec` runs a command in a running container, with or without a terminal"
+    ),
     "input": "`task run -i` delivers all standard input to the process, or stops it",
     "terminal": "`task run -it` gives the process a terminal",
     "secret variables": "Secrets are passed as environment variables, and never written to disk",

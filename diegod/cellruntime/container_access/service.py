@@ -24,7 +24,6 @@ from diegod.cellruntime.container_access.running import (
     of_task,
 )
 from diegod.cellruntime.container_access.session import ResumableSession
-from diegod.contracts.adapters import as_interactive_exec
 from diegod.contracts.backend import BackendError, ContainerState
 from diegod.contracts.exec import (
     ExecOverrides,
@@ -33,6 +32,7 @@ from diegod.contracts.exec import (
     SupportsAttach,
     SupportsExecOverrides,
     SupportsFileAccess,
+    SupportsInteractiveExec,
 )
 from diegod.models.errors import DomainError, Reason
 from diegod.security.identity import Principal, Role
@@ -190,10 +190,9 @@ class ContainerService:
             raise _invalid("begin.command: a command is required")
         if begin.user or begin.working_dir or begin.keep_background:
             return self._overridden_command(container, begin)
-        able = as_interactive_exec(backend)
-        if able is None:
+        if not isinstance(backend, SupportsInteractiveExec):
             raise self._unsupported_error(container, "run commands in a running container")
-        return lambda streams: able.start_exec(container.handle, argv, env, streams)
+        return lambda streams: backend.start_exec(container.handle, argv, env, streams)
 
     def _overridden_command(self, container: ReachableContainer, begin: ExecBeginning) -> Start:
         backend, argv, env = container.backend, list(begin.command), dict(begin.environment)

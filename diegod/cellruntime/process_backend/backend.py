@@ -204,12 +204,6 @@ class ExecBackend:
             raise
         return process
 
-    async def run_beside(
-        self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
-    ) -> PlainExecProcess:
-        """Call `start_exec`. `run_beside` is the former name of that method."""
-        return await self.start_exec(handle, argv, env, streams)
-
     async def attach(self, handle: str, streams: StandardStreams) -> AttachedInput:
         files = self._files(_check_handle(handle))
         if files.stdin_fifo.state is not InputState.WAITING:

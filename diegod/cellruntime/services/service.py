@@ -23,8 +23,13 @@ from diegod.cellruntime.services.dns_updates import DnsResult, DnsUpdates
 from diegod.cellruntime.services.service_proxy import RedirectingBackend, ServiceProxy
 from diegod.cellruntime.services.truncated_answers import keep_refilling
 from diegod.cellruntime.services.variables import dns_endpoint, service_variables
-from diegod.contracts.adapters import as_service_routing, as_udp_forwarding
-from diegod.contracts.backend import BackendError, ContainerBackend, PortSpec
+from diegod.contracts.backend import (
+    BackendError,
+    ContainerBackend,
+    PortSpec,
+    SupportsServiceRouting,
+    SupportsUdpForwarding,
+)
 from diegod.contracts.network import SupportsClusterNetwork
 from diegod.haproxy.proxy import PROGRAM, HaproxyError
 from diegod.models.cluster.probe_failures import ProbeFailures
@@ -91,9 +96,9 @@ class CellServices:
         joining = {n: b for n, b in backends.items() if isinstance(b, SupportsClusterNetwork)}
         others = [backend for name, backend in backends.items() if name not in joining]
         redirecting = [
-            (routing, as_udp_forwarding(each))
+            (each, each if isinstance(each, SupportsUdpForwarding) else None)
             for each in others
-            if (routing := as_service_routing(each)) is not None
+            if isinstance(each, SupportsServiceRouting)
         ]
         has_processes = any(not each.capabilities.network_namespace for each in others)
         self.missing_features = [SCOPED_NAMES] if redirecting else []

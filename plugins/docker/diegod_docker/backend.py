@@ -226,19 +226,6 @@ class DockerBackend:
     def avoid_addresses(self, is_held: Callable[[str], bool]) -> None:
         self._network.is_held = is_held
 
-    # --- former method names ---
-
-    async def lead_to_services(self, ports: ServicePorts | None) -> None:
-        await self.configure_service_routing(ports)
-
-    async def guard(self, tell: Callable[[str], None]) -> None:
-        await self.repair_host(tell)
-
-    async def run_beside(
-        self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
-    ) -> execution.DockerExecProcess:
-        return await self.start_exec(handle, argv, env, streams)
-
     # --- container lifecycle ---
 
     async def prepare(self, spec: ContainerSpec) -> None:

@@ -1,13 +1,13 @@
 """The runc backend: adds runc or crun, and their `exec`, to `OciBackend`."""
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
 from diegod.backends.oci import OciBackend, OciRuntime
-from diegod.contracts.backend import Capabilities, ExecResult, Owner, ServicePorts, UdpPort
+from diegod.contracts.backend import Capabilities, ExecResult, Owner
 from diegod.contracts.exec import ExecOverrides, StandardStreams
 from diegod.oci import apparmor
 from diegod.oci.state import POLL_S
@@ -103,19 +103,3 @@ class RuncBackend(OciBackend):
             with suppress(ContainerPausedError):
                 async with self._tools_at_once:
                     return await exec_process.start_process(target, argv, env, streams, overrides)
-
-    # Former method names.
-
-    async def lead_to_services(self, ports: ServicePorts | None) -> None:
-        await self.configure_service_routing(ports)
-
-    async def lead_datagrams(self, ports: Sequence[UdpPort]) -> None:
-        await self.set_udp_forwarding(ports)
-
-    async def guard(self, tell: Callable[[str], None]) -> None:
-        await self.repair_host(tell)
-
-    async def run_beside(
-        self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
-    ) -> exec_process.RuncExecProcess:
-        return await self.start_exec(handle, argv, env, streams)

@@ -336,11 +336,10 @@ def test_status_names_every_container() -> None:
     play(scenario)
 
 
-@pytest.mark.parametrize("method", ["repair_host", "guard"])  # the current and the former name
 def test_a_host_repair_appears_as_a_notice_in_the_cells_row(
-    monkeypatch: pytest.MonkeyPatch, method: str
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    async def guard(backend: PointedBackend, tell: Callable[[str], None]) -> None:
+    async def repair(backend: PointedBackend, tell: Callable[[str], None]) -> None:
         await asyncio.sleep(5)
         tell("the packet filter was gone: made again")
         await asyncio.Event().wait()
@@ -353,7 +352,7 @@ def test_a_host_repair_appears_as_a_notice_in_the_cells_row(
         await world.until(lambda: world.agent.status().lease_held)
         assert instance(world, guid).state == ActualLrp.RUNNING
 
-    monkeypatch.setattr(PointedBackend, method, guard, raising=False)
+    monkeypatch.setattr(PointedBackend, "repair_host", repair, raising=False)
     play(scenario)
 
 

@@ -9,6 +9,7 @@ from types import ModuleType
 import pytest
 
 import diegod
+from diegod.contracts.backend import BackendError, Owner
 from diegod.plugins import CheckPlugin, Plugins, PluginState, hookimpl, load_plugins, manager
 
 Install = Callable[..., Path]
@@ -258,3 +259,91 @@ def test_one_module_may_provide_several_kinds_of_plugin() -> None:
         ["s"],
         ["f"],
     )
+
+
+RENAMING = """
+    from diegod.backends.sandbox import SandboxBackend
+    from diegod.contracts.routes import RouteEmitter
+    from diegod.plugins import BackendPlugin, RoutePlugin, hookimpl
+
+    class Plain:
+        def __init__(self, *arguments): ...
+
+    class Emitter(Plain, RouteEmitter): ...
+
+    class Acme({base}):
+        {body}
+
+    class Wrapper:
+        def __init__(self, *arguments):
+            self.inner = Acme(*arguments)
+
+        def __getattr__(self, name):
+            return getattr(self.inner, name)
+
+    def create(*arguments):
+        return Acme(*arguments)
+
+    @hookimpl
+    def diegod_{hook}():
+        yield {record}("acme", 1, {factory})
+"""
+FORMER = [
+    ("Plain", "async def guard(self, tell): ...", "guard to repair_host"),
+    ("Plain", "async def lead_datagrams(self, ports): ...", "to set_udp_forwarding"),
+    ("Plain", "async def lead_to_services(self, ports): ...", "to configure_service_routing"),
+    ("SandboxBackend", "async def run_beside(self, *rest): ...", "run_beside to start_exec"),
+    ("SandboxBackend", "run_beside = None", "run_beside to start_exec"),
+    ("Emitter", "async def look(self): ...", "look to check"),
+]
+
+
+def load_acme(install, base, body, factory):
+    hook, record = (
+        ("route_emitters", "RoutePlugin") if base == "Emitter" else ("backends", "BackendPlugin")
+    )
+    install(
+        "acme", RENAMING.format(base=base, body=body, hook=hook, record=record, factory=factory)
+    )
+    return load_plugins([])
+
+
+def create_acme(plugins, directory):
+    if "acme" in plugins.route_emitters:
+        return plugins.route_emitters["acme"].factory(directory, {})
+    return plugins.backends["acme"].factory(Owner("c", "cell-1"), directory, {})
+
+
+@pytest.mark.parametrize(("base", "body", "fix"), FORMER)
+def test_a_class_with_a_former_method_is_rejected_when_it_loads(install, base, body, fix):
+    plugins = load_acme(install, base, body, "Acme")
+    assert [each.state for each in plugins.entries] == [PluginState.REFUSED]
+    assert fix in reason(plugins)
+
+
+@pytest.mark.parametrize(
+    ("base", "body", "fix", "factory"),
+    [*((*each, "create") for each in FORMER), (*FORMER[0], "Wrapper")],
+)
+def test_a_factory_cannot_return_a_plugin_with_a_former_method(
+    install, tmp_path, base, body, fix, factory
+):
+    plugins = load_acme(install, base, body, factory)
+    with pytest.raises(ValueError if base == "Emitter" else BackendError, match=fix):
+        create_acme(plugins, tmp_path)
+
+
+@pytest.mark.parametrize("factory", ["Acme", "create", "Wrapper"])
+@pytest.mark.parametrize(
+    ("base", "body"),
+    [
+        ("SandboxBackend", "async def start_exec(self, *rest): ..."),
+        ("SandboxBackend", "start_exec = run_beside = print"),
+        ("Plain", "guard = 'an unrelated attribute'"),
+        ("Plain", "def look(self): ..."),
+        ("Emitter", "check = look = print"),
+    ],
+)
+def test_a_plugin_with_the_current_methods_is_accepted(install, tmp_path, base, body, factory):
+    created = create_acme(load_acme(install, base, body, factory), tmp_path)
+    assert type(created).__name__ in ("Acme", "Wrapper")

@@ -211,28 +211,6 @@ class WithNetwork:
         self.ports = ports
 
 
-class WithFormerNames(WithNetwork):
-    """A backend that implements only the former method names."""
-
-    configure_service_routing = None
-    lead_to_services = WithNetwork.configure_service_routing
-    udp_ports = None
-
-    async def lead_datagrams(self, ports):
-        self.udp_ports = ports
-
-
-@needs_haproxy
-@pytest.mark.root
-async def test_a_backend_with_the_former_method_names_gets_services(folder):
-    backend = WithFormerNames(folder)
-    async with kept(Stream(reply(service(), rows_end=True, revision=1)), folder, {"old": backend}):
-        assert backend.ports == PORTS
-        async with asyncio.timeout(30):
-            while backend.udp_ports is None:
-                await asyncio.sleep(0.01)
-
-
 def listens(address, port):
     with socket.socket() as probe:
         return probe.connect_ex((address, port)) == 0
