@@ -6,10 +6,9 @@ That part can import only this module, the standard library, and its own package
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Protocol
 
-from diegod.database_tools.configuration import listed_settings
+from diegod.database_tools.configuration import listed_settings, stored_passwords
 from diegod.database_tools.layout import CONSOLE_ROLE, READER_PREFIX, RUNTIME, VOLUME
 from diegod.database_tools.pipes import ChunkReader, ProcessFailedError, peek, pipe_through
-from diegod.database_tools.roles import stored_passwords
 from diegod.database_tools.system import (
     DatabaseToolError,
     memory_limit_mb,

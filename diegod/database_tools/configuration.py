@@ -1,12 +1,14 @@
-"""Reads the settings and extensions that an operator has given this server."""
+"""Reads the settings, extensions and passwords that this server was given."""
 
 import os
+from pathlib import Path
 
 from diegod.database_tools.configuration_variables import (
     EXTENSIONS_VARIABLE,
     SETTINGS_VARIABLE,
     parse_settings,
 )
+from diegod.database_tools.layout import READER_KEY, ROLE_KEY, SECRETS
 from diegod.database_tools.setting_rules import (
     ARCHIVE_INTERVAL,
     ARCHIVE_INTERVAL_S_MIN,
@@ -29,3 +31,11 @@ def _all_settings() -> dict[str, str]:
 
 def listed_extensions() -> list[str]:
     return os.environ.get(EXTENSIONS_VARIABLE, "").split()
+
+
+def stored_passwords() -> dict[str, str]:
+    return {
+        file.name.removeprefix(key): file.read_text("utf-8").strip()
+        for key in (ROLE_KEY, READER_KEY)
+        for file in Path(SECRETS).glob(f"{key}*")
+    }

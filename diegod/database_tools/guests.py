@@ -6,25 +6,11 @@ It prints a line, and then holds a lock until it is killed. The server removes a
 import fcntl
 import os
 import sys
-from contextlib import suppress
 from pathlib import Path
 
-from diegod.database_tools.layout import GUEST_MARK, RUNTIME
+from diegod.database_tools.layout import RUNTIME
 from diegod.database_tools.roles import load_roles
-from diegod.database_tools.system import DatabaseToolError, run_main
-
-
-def held_guests() -> list[str]:
-    return [each.name for each in Path(RUNTIME).glob(f"*{GUEST_MARK}*")]
-
-
-def remove_abandoned_guests() -> None:
-    """Remove the roles of lost clients. The next call retries after a failure."""
-    for path in (Path(RUNTIME, each) for each in held_guests()):
-        with suppress(OSError, DatabaseToolError), path.open() as file:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            load_roles().remove_role(path.name)
-            path.unlink()
+from diegod.database_tools.system import run_main
 
 
 def main(role: str) -> None:

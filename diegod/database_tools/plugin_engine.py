@@ -12,7 +12,7 @@ from diegod.database_tools import layout, system
 from diegod.database_tools.api import EngineTools, NotEmptyError, PartialImportError
 from diegod.database_tools.dump_packing import detect_packing, unpacked_text
 from diegod.database_tools.export_archive import Upload, read_upload
-from diegod.database_tools.guests import remove_abandoned_guests
+from diegod.database_tools.guest_locks import remove_abandoned_guests
 from diegod.database_tools.pipes import read_frames
 
 _TOOLS: EngineTools = import_module(layout.PLUGIN_MODULE).tools
@@ -32,7 +32,7 @@ def set_up(passwords: Mapping[str, str]) -> None:
 
 
 def measure() -> dict[str, Any]:
-    remove_abandoned_guests()
+    remove_abandoned_guests(remove_role)
     return _TOOLS.measure()
 
 

@@ -18,7 +18,7 @@ from diegod.database_tools import (
 )
 from diegod.database_tools.configuration import listed_extensions, listed_settings
 from diegod.database_tools.extensions import create_extensions
-from diegod.database_tools.guests import remove_abandoned_guests
+from diegod.database_tools.guest_locks import remove_abandoned_guests
 from diegod.database_tools.layout import (
     CONVERTING_FILE,
     IMPORT_DATABASES,
@@ -29,7 +29,7 @@ from diegod.database_tools.layout import (
     STORE_DIRECTORY,
     VOLUME,
 )
-from diegod.database_tools.postgres_roles import apply_roles
+from diegod.database_tools.postgres_roles import apply_roles, remove_role
 from diegod.database_tools.postgres_settings import (
     LOCALE,
     admit_apps,
@@ -144,7 +144,7 @@ def measure() -> dict[str, Any]:
     if not Path(MEMBER_FILE).exists() and disk_reserve.refill():  # a member hands over instead
         system.run("pg_ctl", "reload", "--pgdata", PGDATA)
     _remove_abandoned_import()
-    remove_abandoned_guests()
+    remove_abandoned_guests(remove_role)
     sizes = "select sum(pg_database_size(oid)) from pg_database where datdba <> 'postgres'::regrole"
     return {
         "data_bytes": int(query(sizes) or 0),

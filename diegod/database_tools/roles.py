@@ -6,11 +6,9 @@ after a restore of older files. A client changes the secret first, and then runs
 
 import sys
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Protocol, cast
 
 from diegod.database_tools.engine import engine_module
-from diegod.database_tools.layout import READER_KEY, ROLE_KEY, SECRETS
 from diegod.database_tools.system import run_main
 
 
@@ -26,14 +24,6 @@ class RolesModule(Protocol):
 
 def load_roles() -> RolesModule:
     return cast("RolesModule", engine_module("_roles"))
-
-
-def stored_passwords() -> dict[str, str]:
-    return {
-        file.name.removeprefix(key): file.read_text("utf-8").strip()
-        for key in (ROLE_KEY, READER_KEY)
-        for file in Path(SECRETS).glob(f"{key}*")
-    }
 
 
 def main(verb: str, role: str) -> None:

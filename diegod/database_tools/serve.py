@@ -10,9 +10,9 @@ from pathlib import Path
 from threading import Event, Thread
 
 from diegod.database_tools import layout, memory_kills, system
+from diegod.database_tools.configuration import stored_passwords
 from diegod.database_tools.data_format import claim_volume
 from diegod.database_tools.engine import EngineModule, load_engine
-from diegod.database_tools.roles import stored_passwords
 
 _REPORT_EVERY_S = 30
 

@@ -7,13 +7,12 @@ from threading import Thread
 from typing import Any
 
 from diegod.database_tools import system, valkey_damage, valkey_overrides
-from diegod.database_tools.configuration import listed_settings
-from diegod.database_tools.guests import remove_abandoned_guests
+from diegod.database_tools.configuration import listed_settings, stored_passwords
+from diegod.database_tools.guest_locks import remove_abandoned_guests
 from diegod.database_tools.layout import READY_FILE, RUNTIME, VALKEY_DIRECTORY, max_memory_mb
-from diegod.database_tools.roles import stored_passwords
 from diegod.database_tools.valkey_cli import call
 from diegod.database_tools.valkey_connections import HeldConnection
-from diegod.database_tools.valkey_roles import access_rule
+from diegod.database_tools.valkey_roles import access_rule, remove_role
 
 STOP_SIGNAL = signal.SIGTERM
 _HELD = HeldConnection()
@@ -68,7 +67,7 @@ def _info() -> dict[str, str]:
 
 
 def measure() -> dict[str, Any]:
-    remove_abandoned_guests()
+    remove_abandoned_guests(remove_role)
     info = _info()
     if {info["aof_last_write_status"], info["aof_last_bgrewrite_status"]} != {"ok"}:
         raise system.DatabaseToolError("it cannot write its append-only file")

@@ -12,7 +12,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from diegod.backends.parent_cgroup import limit_memory
 from diegod.contracts.backend import (
     DEFAULT_CAPABILITIES,
     BackendError,
@@ -26,6 +25,7 @@ from diegod.oci.container_access import OciAccess
 from diegod.oci.lifecycle import OciLifecycle
 from diegod.oci.network import nat
 from diegod.oci.network.networking import OciNetworking
+from diegod.oci.parent_cgroup import limit_memory
 from diegod.oci.preparation import OciPreparation
 from diegod.oci.record import bundle_of
 from diegod.oci.runtime import OciRuntime

@@ -10,13 +10,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from diegod.database_tools import archiving, postgres, postgres_roles, system
-from diegod.database_tools.configuration import listed_extensions
+from diegod.database_tools.configuration import listed_extensions, stored_passwords
 from diegod.database_tools.extensions import create_extensions
-from diegod.database_tools.guests import held_guests
+from diegod.database_tools.guest_locks import held_guests
 from diegod.database_tools.layout import OWNER_ROLE, PGDATA, PRIMARY_FILE, READERS_ROLE
 from diegod.database_tools.members import patroni
 from diegod.database_tools.members.markers import set_marker
-from diegod.database_tools.roles import stored_passwords
 from diegod.database_tools.sql import query
 
 if TYPE_CHECKING:

@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from diegod.backends import published_ports as published
 from diegod.contracts.backend import (
     BackendError,
 )
@@ -13,6 +12,7 @@ from diegod.contracts.network import BridgeNetwork
 from diegod.oci import host
 from diegod.oci.names import Names
 from diegod.oci.network import bridge, namespaces, nat, uplinks
+from diegod.oci.network import published_ports as published
 from diegod.oci.network.addresses import Subnet
 from diegod.oci.network.firewall import Firewall
 from diegod.oci.network.forwarding import Forwarding

@@ -4,7 +4,6 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from diegod.backends import published_ports as published
 from diegod.contracts.backend import (
     BackendError,
     Destination,
@@ -15,6 +14,7 @@ from diegod.models.network.container_ipv6 import ipv6_of
 from diegod.models.network.published_ports import fixed_claims
 from diegod.oci import host
 from diegod.oci.network import nat
+from diegod.oci.network import published_ports as published
 from diegod.oci.network.localhost import Localhost
 
 

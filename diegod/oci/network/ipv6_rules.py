@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network
 
-from diegod.backends.published_ports import Published
 from diegod.models.network.container_ipv6 import CONTAINER_RANGE_6, ipv6_of, nat64_of
+from diegod.oci.network.published_ports import Published
 
 #: The metadata services of AWS and Google Cloud.
 METADATA_6 = (IPv6Network("fd00:ec2::254"), IPv6Network("fd20:ce::254"))

@@ -13,7 +13,6 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from textwrap import dedent
 
-from diegod.backends import published_ports as published
 from diegod.contracts.backend import (
     DNS_QUERIES_PER_S_MAX,
     BackendError,
@@ -25,6 +24,7 @@ from diegod.contracts.network import DOCKER_RESOLVER, ClusterNetwork
 from diegod.models.network.container_ipv6 import ipv6_of
 from diegod.models.network.floating import ROUTER_MARK
 from diegod.oci import processes
+from diegod.oci.network import published_ports as published
 from diegod.oci.network.ipv6_rules import Ipv6Rules
 from diegod.oci.network.netlink import nftables_generation
 
