@@ -59,7 +59,8 @@ wanted() {
     echo cffi click colorama cronsim cryptography execnet googleapis-common-protos grpcio \
         grpcio-health-checking grpcio-reflection iniconfig lmdb markdown-it-py mdurl numpy packaging \
         pluggy prometheus-client protobuf pycparser pygments pytest pytest-asyncio pytest-timeout \
-        pytest-xdist rich ruamel-yaml shellingham structlog typer typing-extensions tzdata annotated-doc idna
+        pytest-xdist rich ruamel-yaml shellingham structlog tomlkit typer typing-extensions tzdata \
+        annotated-doc idna
 }
 
 # Our own packages are used in place, as in .venv, whose metadata has their entry points.

@@ -31,7 +31,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from diegod.security.errors import SecurityError
-from diegod.world.text_files import TextError, pasted
+from diegod.world.text_files import TextError, decoded
 
 KEY_BYTES = 32
 SALT_BYTES = 16
@@ -122,9 +122,11 @@ def read_key(path: Path) -> bytes:
     try:
         with path.open("rb") as file:
             mode = os.fstat(file.fileno()).st_mode
-            text = pasted(file.read(_FILE_BYTES_MAX)).strip().encode()
-    except TextError:
-        text = b""
+            text = decoded(file.read(_FILE_BYTES_MAX)).strip().encode()
+    except TextError as error:
+        raise SecurityError(
+            f"{path} does not contain a key: {error.message}. {_RESTORE_HINT}"
+        ) from None
     except OSError as error:
         why = (error.strerror or str(error)).lower()
         raise SecurityError(f"{path} cannot be read ({why}). {_RESTORE_HINT}") from None

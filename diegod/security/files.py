@@ -3,7 +3,6 @@
 Keys are never readable by other users, and creating a file never overwrites an existing one.
 """
 
-import codecs
 import os
 from collections.abc import Iterable
 from contextlib import suppress
@@ -11,17 +10,13 @@ from pathlib import Path
 
 from diegod.security.errors import SecurityError
 from diegod.world.atomic_files import write_atomically
+from diegod.world.text_files import encoding_of
 
 CA_CERTIFICATE = "ca.crt"
 CA_KEY = "ca.key"
 #: A line after each private key, by which a push recognizes the file. PEM parsers ignore it.
 KEY_MARK = b"# This key gives access to a diegod cluster."
 
-_BYTE_ORDER_MARKS = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
 
 PUBLIC = 0o644
 SECRET = 0o600
@@ -49,13 +44,10 @@ def normalize_text(data: bytes) -> bytes:
     PEM, hex or base64, but gRPC silently rejects most of them. Binary data is returned unchanged,
     because a certificate may be DER.
     """
-    for mark, encoding in _BYTE_ORDER_MARKS:
-        if data.startswith(mark):
-            data = data.decode(encoding, errors="replace").encode()
-            break
-    else:
-        if b"-----BEGIN" not in data:
-            return data
+    if (encoding := encoding_of(data)) != "utf-8":
+        data = data.decode(encoding, errors="replace").encode()
+    elif b"-----BEGIN" not in data:
+        return data
     lines = data.replace("\N{NO-BREAK SPACE}".encode(), b" ").splitlines()
     return b"".join(line.strip() + b"\n" for line in lines)
 

@@ -1,24 +1,15 @@
 """Reads and decodes the text files that users provide.
 
-A byte-order mark selects the encoding and is removed. Without one, the file must be UTF-8. The
-encoding is never guessed: invalid bytes are rejected with their line number.
+A file must be UTF-8, or UTF-16 with a byte-order mark. The mark is removed. The encoding is never
+guessed: invalid bytes are rejected with their line number.
 """
 
 import codecs
 import re
 from pathlib import Path
 
-_MARKS = (
-    (codecs.BOM_UTF8, "utf-8"),
-    (codecs.BOM_UTF32_LE, "utf-32-le"),  # before UTF-16, whose mark is a prefix of this one
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-)
-#: A Markdown code block or code span around the whole text.
-_FENCED = re.compile(
-    r"(```+|~~~+)[^\n`]*\n(?P<block>.*)\n[ \t]*\1|(`+)(?P<span>[^`]+)\3", re.DOTALL
-)
+#: The start of a Markdown code block, or a code span around the whole text.
+_MARKDOWN = re.compile(r"```|~~~|`[^`]+`$")
 
 
 class TextError(Exception):
@@ -50,24 +41,9 @@ def bounded(content: bytes, bytes_max: int) -> bytes:
 def decoded(content: bytes) -> str:
     """Decode text, remove its byte-order mark, and convert line breaks to \\n. Raises TextError."""
     text = plain_text(content)
-    if text.lstrip().startswith("```"):
-        raise TextError(1, "starts with a Markdown code fence: remove the ``` lines")
+    if _MARKDOWN.match(text.strip()):
+        raise TextError(1, "starts with a Markdown code fence: remove the ` or ~ marks")
     return text
-
-
-def pasted(content: bytes) -> str:
-    """Like `decoded`, but also remove a surrounding Markdown fence.
-
-    Use this for a token, key or address that may be copied from a chat or a ticket. Line numbers
-    are preserved. Raises TextError.
-    """
-    text = plain_text(content)
-    found = _FENCED.fullmatch(text.strip())
-    if found is None:
-        return text
-    part = "span" if found["block"] is None else "block"
-    start = len(text) - len(text.lstrip()) + found.start(part)
-    return "\n" * text.count("\n", 0, start) + found[part]
 
 
 def is_blank(content: bytes) -> bool:
@@ -78,18 +54,22 @@ def is_blank(content: bytes) -> bool:
         return False
 
 
+def encoding_of(content: bytes) -> str:
+    """Return the codec that also removes the byte-order mark, or "utf-8" if there is none."""
+    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return "utf-16"
+    return "utf-8-sig" if content.startswith(codecs.BOM_UTF8) else "utf-8"
+
+
 def plain_text(content: bytes) -> str:
     """Like `decoded`, for a password, so backticks are preserved. Raises TextError."""
-    mark, encoding = next((m for m in _MARKS if content.startswith(m[0])), (b"", "utf-8"))
-    body = content[len(mark) :]
+    encoding = encoding_of(content)
     try:
-        text = body.decode(encoding)
+        text = content.decode(encoding)
     except UnicodeDecodeError as error:
-        line = _breaks(body[: error.start].decode(encoding, "replace")) + 1
-        name = encoding.upper().removesuffix("-LE").removesuffix("-BE")
-        raise TextError(
-            line, f"not {name} (byte 0x{body[error.start]:02X}): save it as UTF-8"
-        ) from None
+        line = _breaks(error.object[: error.start].decode(encoding, "replace")) + 1
+        name, byte = encoding.upper().removesuffix("-SIG"), error.object[error.start]
+        raise TextError(line, f"not {name} (byte 0x{byte:02X}): save it as UTF-8") from None
     if "\0" in text:
         line = _breaks(text[: text.index("\0")]) + 1
         raise TextError(

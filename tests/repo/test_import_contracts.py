@@ -73,6 +73,13 @@ VIOLATIONS = (
         "Only diegod.telemetry imports prometheus_client",
     ),
     ("diegod/node/__init__.py", "import apprise", "Only diegod.telemetry.notifier imports apprise"),
+    ("diegod/node/__init__.py", "import rich", "Only diegod.cli.terminal imports rich"),
+    ("diegod/node/__init__.py", "import tomlkit", "Only diegod.config.editing imports tomlkit"),
+    (
+        "diegod/database_tools/valkey.py",
+        "import diegod.database_tools.roles",
+        "The engines of the database tools",
+    ),
     ("diegod/node/__init__.py", "import authlib", "Only diegod.security.oidc"),
 )
 

@@ -9,8 +9,8 @@ ENCODED: dict[str, Callable[[str], bytes]] = {
     "UTF-16 BE": lambda text: codecs.BOM_UTF16_BE + text.encode("utf-16-be"),
     "blank lines": lambda text: f"{text}\n\n\n".encode(),
 }
-SAVED: dict[str, Callable[[str], bytes]] = {
-    **ENCODED,
+MARKDOWN: dict[str, Callable[[str], bytes]] = {
+    "tildes": lambda text: f"~~~\n{text}\n~~~\n".encode(),
     "fence": lambda text: f"```\n{text}\n```\n".encode(),
     "fence with a language": lambda text: f"\r\n```text\r\n{text}\r\n```".encode("utf-8-sig"),
     "code span": lambda text: f"`{text}`\n".encode(),

@@ -13,31 +13,34 @@ from diegod.process.statuses import StartError
 from diegod.router.certificates import read_directory
 from diegod.security.at_rest import read_key
 from diegod.security.authority import create_authority
+from diegod.security.errors import SecurityError
 from diegod.security.trust import _authorities
-from tests.unit.saved_text import ENCODED, SAVED
+from tests.unit.saved_text import ENCODED, MARKDOWN
 
 Saved = Callable[[str], bytes]
-each_way = pytest.mark.parametrize("saved", SAVED.values(), ids=SAVED)
 each_encoding = pytest.mark.parametrize("saved", ENCODED.values(), ids=ENCODED)
 
 
-@each_way
+@each_encoding
 def test_an_encryption_key_is_read_however_it_was_saved(tmp_path: Path, saved: Saved) -> None:
     (tmp_path / "key").write_bytes(saved("ab" * 32))
     (tmp_path / "key").chmod(0o600)
     assert read_key(tmp_path / "key") == b"\xab" * 32
 
 
-@each_way
+@each_encoding
 def test_alert_addresses_are_read_however_they_were_saved(tmp_path: Path, saved: Saved) -> None:
     (tmp_path / "to").write_bytes(saved("# on call\nmailto:a@example.test"))
     assert addresses_of(AlertsSettings(to_file=str(tmp_path / "to"))) == ["mailto:a@example.test"]
 
 
-def test_line_numbers_are_preserved_inside_a_code_fence(tmp_path: Path) -> None:
-    (tmp_path / "to").write_text("\n```\nmailto:a@example.test\nnonsense\n```\n")
-    with pytest.raises(StartError, match="to:4 "):
-        addresses_of(AlertsSettings(to_file=str(tmp_path / "to")))
+@pytest.mark.parametrize("saved", MARKDOWN.values(), ids=MARKDOWN)
+def test_markdown_around_a_key_or_an_address_is_named_in_the_error(tmp_path, saved):
+    (file := tmp_path / "file").write_bytes(saved("ab" * 32))
+    with pytest.raises(SecurityError, match="Markdown"):
+        read_key(file)
+    with pytest.raises(StartError, match="Markdown"):
+        addresses_of(AlertsSettings(to_file=str(file)))
 
 
 @each_encoding

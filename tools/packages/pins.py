@@ -19,7 +19,7 @@ RUNTIME = frozenset(
     grpcio-health-checking grpcio-reflection idna joserfc lmdb markdown markdown-it-py mdurl
     multidict numpy oauthlib packaging pluggy prometheus-client propcache protobuf pycparser
     pygments pysyncobj pyyaml requests requests-oauthlib rich ruamel-yaml shellingham structlog
-    typer typing-extensions tzdata urllib3 yarl
+    tomlkit typer typing-extensions tzdata urllib3 yarl
     """.split()
 )
 BUILD = frozenset(

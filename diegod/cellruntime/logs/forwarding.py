@@ -26,6 +26,7 @@ from diegod.models.timestamps import NS_PER_S, nanoseconds
 from diegod.telemetry.container_targets import ContainerLine, send_lines
 from diegod.v1.stream_pb2 import LogChunk, LogOwner, RetainedLog
 from diegod.world import Clock
+from diegod.world.atomic_files import write_atomically
 
 #: Logs that wait for an unavailable syslog or Loki target. The oldest ones are skipped.
 WAITING_LOGS_MAX = 10_000
@@ -192,9 +193,7 @@ class ContainerLogForwarder:
         }
         text = json.dumps({"since": since, "logs": logs}, sort_keys=True) if since else ""
         if text != self._stored:
-            temporary = self._positions.with_suffix(".new")
-            temporary.write_text(text)
-            temporary.replace(self._positions)
+            write_atomically(self._positions, text)
             self._stored = text
 
     def _load(self) -> None:

@@ -13,7 +13,7 @@ from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.deploy.apps.manifest_file import read_app_file
 from diegod.models import limits
 from diegod.v1.git_pb2 import GitRemote, GitSource, GitStatusSettings
-from diegod.world.text_files import TextError, pasted
+from diegod.world.text_files import TextError, decoded
 
 
 @dataclass(frozen=True)
@@ -110,7 +110,7 @@ def _read_token(flag: str) -> str:
         if sys.stdin.isatty():
             token = str(typer.prompt("Token", hide_input=True, err=True))
         else:
-            token = pasted(sys.stdin.buffer.read(limits.GIT_REMOTE_BYTES_MAX))
+            token = decoded(sys.stdin.buffer.read(limits.GIT_REMOTE_BYTES_MAX))
     except TextError as error:
         raise CliError(f"{flag}: {error.message}", USAGE) from None
     if not token.strip():

@@ -1,10 +1,11 @@
 """Applies `--mount`, `--tmpfs` and `--file` to a definition. Mounts use Docker's syntax."""
 
-import codecs
 import csv
 import re
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
+from math import ceil
 from pathlib import Path
 from typing import Annotated, ClassVar
 
@@ -14,15 +15,12 @@ from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models import limits
 from diegod.models.definitions.repeated_fields import put_by_key
 from diegod.models.hints.did_you_mean import unknown
+from diegod.models.hints.units import exact_number_for
 from diegod.models.validation.admission import Work
 from diegod.models.validation.mount_rules import clean_path
 from diegod.v1.definition_pb2 import MountedFile, VolumeMount
-from diegod.world.text_files import TextError, decoded, read_bytes
+from diegod.world.text_files import TextError, encoding_of, plain_text, read_bytes
 
-_SIZE = re.compile(r"([0-9]{1,15})([bkmgt]?)b?", re.IGNORECASE)
-_UNITS = {"b": 1, "k": 2**10, "m": 2**20, "g": 2**30, "t": 2**40}
-_MIB = 2**20
-_MARKS = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 #: Synonymous option names from Docker and from spec files.
 _SAME = {
     **dict.fromkeys(("src", "volume"), "source"),
@@ -118,13 +116,11 @@ def _file(text: str) -> MountedFile:
 
 
 def _text(content: bytes) -> str:
-    """Decode a file. Line endings are preserved, as it may be a script for another system."""
-    if content.startswith(_MARKS):
-        return decoded(content)
-    try:
-        return content.decode()
-    except UnicodeDecodeError:
-        return decoded(content)  # raises a descriptive error
+    """Decode a file. Plain UTF-8 retains its line endings, which another system may need."""
+    if encoding_of(content) == "utf-8":
+        with suppress(UnicodeDecodeError):
+            return content.decode()
+    return plain_text(content)
 
 
 def _tmpfs(text: str) -> VolumeMount:
@@ -242,13 +238,12 @@ def _index(text: str) -> int:
 
 def _size_mb(flag: str, text: str) -> int:
     """Parse a size into megabytes. As in Docker, a bare number is in bytes."""
-    match = _SIZE.fullmatch(text)
-    if match is None:
+    size_mb = exact_number_for("_mb", f"{text}b" if text.isdigit() else text)
+    if size_mb is None:
         raise CliError(
             f'{flag}: "{text}" is not a valid size. Use a value such as 64m or 1g', USAGE
         )
-    size = int(match[1]) * _UNITS[match[2].lower() or "b"]
-    if size < _MIB:
+    if size_mb < 1:
         hint = "A number without a unit is in bytes; for megabytes, add m, as in 64m"
         raise CliError(f"{flag}: a size of {text} is less than 1 MB. {hint}", USAGE)
-    return min(-(-size // _MIB), limits.MEMORY_MB_MAX + 1)  # a larger value overflows the field
+    return min(ceil(size_mb), limits.MEMORY_MB_MAX + 1)  # a larger value overflows the field

@@ -29,7 +29,7 @@ from diegod.models.settings.table import SettingsTable, setting_key
 from diegod.specs.json_form import json_form
 from diegod.v1.record_pb2 import ActualLrp, Setting, Task
 from diegod.views.tables import Column, RecordView
-from diegod.world.text_files import TextError, bounded, pasted
+from diegod.world.text_files import TextError, bounded, decoded
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -227,7 +227,7 @@ def add_cluster_commands(app: typer.Typer) -> None:
 
 def _read_values() -> list[str]:
     try:
-        text = pasted(bounded(sys.stdin.buffer.read(SETTING_BYTES_MAX + 1), SETTING_BYTES_MAX))
+        text = decoded(bounded(sys.stdin.buffer.read(SETTING_BYTES_MAX + 1), SETTING_BYTES_MAX))
     except TextError as error:
         raise CliError(f"standard input: {error.message}", USAGE) from None
     return [line for line in map(str.strip, text.splitlines()) if line and line[0] != "#"]

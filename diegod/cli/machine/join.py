@@ -1,6 +1,5 @@
 """`diegod join`: adds this machine to an existing cluster, using a join token."""
 
-import re
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -15,7 +14,7 @@ from diegod.config.default_file import DEFAULT_FILE
 from diegod.models.cluster.alarms import alarm_text
 from diegod.security.errors import SecurityError
 from diegod.security.hosts import split_address
-from diegod.world.text_files import TextError, bounded, pasted, read_bytes
+from diegod.world.text_files import TextError, bounded, decoded, read_bytes
 
 if TYPE_CHECKING:
     from diegod.config.schema import Settings
@@ -24,7 +23,6 @@ if TYPE_CHECKING:
 app = single()
 
 _TOKEN_BYTES_MAX = 65_536
-_FENCE = re.compile(rb"\s*```\w*\s*")
 
 IdOption = Annotated[
     str,
@@ -179,12 +177,12 @@ def _read_token(file: str) -> str:
     """Read the token. It is never an argument, because every local user can read those."""
     try:
         if file != "-":
-            return pasted(read_bytes(Path(file), _TOKEN_BYTES_MAX))
+            return decoded(read_bytes(Path(file), _TOKEN_BYTES_MAX))
         if not sys.stdin.isatty():
-            return pasted(bounded(sys.stdin.buffer.read(_TOKEN_BYTES_MAX + 1), _TOKEN_BYTES_MAX))
+            return decoded(bounded(sys.stdin.buffer.read(_TOKEN_BYTES_MAX + 1), _TOKEN_BYTES_MAX))
         print("paste the token, then press Enter:", file=sys.stderr, flush=True)
         lines = iter(lambda: sys.stdin.buffer.readline(_TOKEN_BYTES_MAX), b"")
-        return pasted(next((each for each in lines if not _FENCE.fullmatch(each)), b""))
+        return decoded(next((each for each in lines if each.strip()), b""))
     except TextError as error:
         raise SecurityError(
             f"--token-file {file} does not contain a token: {error.message}"

@@ -23,10 +23,12 @@ def read_recovery(path: Path) -> RecoveryData:
             content = bounded(sys.stdin.buffer.read(_BYTES_MAX + 1), _BYTES_MAX)
         else:
             content = read_bytes(path, _BYTES_MAX)
-        return decode_recovery(_text_of(content))
+        return decode_recovery(plain_text(content))
     except OSError as error:
         raise CliError(f"cannot read {name}: {error.strerror}", USAGE) from None
-    except (TextError, ValueError) as error:
+    except TextError as error:
+        raise CliError(f"{name} line {error.line}: {error.message}", USAGE) from None
+    except ValueError as error:
         raise CliError(f"{name} {error}", USAGE) from None
 
 
@@ -52,11 +54,3 @@ def write_recovery(path: Path, recovery: RecoveryData) -> None:
         file.write(text.encode())
         file.flush()
         os.fsync(file.fileno())
-
-
-def _text_of(content: bytes) -> str:
-    """Decode the file. Its data is ASCII with a checksum, so a wrong encoding is harmless."""
-    try:
-        return plain_text(content)
-    except TextError:
-        return content.decode("latin-1")

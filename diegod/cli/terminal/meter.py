@@ -1,8 +1,9 @@
 """A progress line that is overwritten in place. It is shown only on a terminal."""
 
-import shutil
 import sys
 from types import TracebackType
+
+from diegod.cli.terminal.live_lines import LiveLines
 
 
 class Meter:
@@ -10,15 +11,15 @@ class Meter:
 
     def __init__(self, *, quiet: bool) -> None:
         self._is_seen = sys.stderr.isatty() and not quiet
-        self._line = ""
+        self._line, self._live = "", LiveLines()
 
     def show(self, line: str) -> None:
-        """Update the line without escape sequences, so that it works on every terminal."""
-        line = line[: shutil.get_terminal_size().columns - 1] if self._is_seen else ""
-        if line != self._line:
-            end = "" if line else "\r"
-            print(f"\r{line.ljust(len(self._line))}", end=end, file=sys.stderr, flush=True)
-            self._line = line
+        """Update the line, or erase it if the text is empty."""
+        if not line:
+            self._live.erase()
+        elif self._is_seen and line != self._line:
+            self._live.show([line])
+        self._line = line
 
     def __enter__(self) -> "Meter":
         return self

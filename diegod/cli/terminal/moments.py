@@ -7,7 +7,6 @@ from diegod.cli.terminal.durations import duration_in_ms
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models.hints.printable import one_line
 
-_UNIT = re.compile(r"(?<=\d) ?(?:(s)ec(?:ond)?|(m)in(?:ute)?|(h)(?:ou)?r|(d)ay)s?\b")
 _UNIX_TIME = re.compile(r"[0-9]{1,11}(\.[0-9]{1,9})?")
 _COMPACT_DATE = re.compile(r"20[0-9]{6}")
 
@@ -32,9 +31,7 @@ def since_s(text: str, now: float, flag: str = "--since") -> float:
 def parse_moment(flag: str, text: str, now: float) -> datetime:
     """Parse a time, including "10 minutes ago". Reject an ambiguous or nonexistent local time."""
     words = " ".join(text.lower().split())
-    duration = re.sub("^an? ", "1 ", words).removesuffix(" ago")
-    duration = _UNIT.sub(lambda unit: "".join(unit.groups("")), duration)
-    ago_ms = duration_in_ms(re.sub(r"(?<=[a-z]) | (?=[a-z])", "", duration))
+    ago_ms = duration_in_ms(re.sub("^an? ", "1 ", words).removesuffix(" ago"))
     try:
         if ago_ms is not None or words == "now":
             return datetime.fromtimestamp(max(0, now - (ago_ms or 0) / 1000), UTC)

@@ -5,15 +5,13 @@ printed above them. Elsewhere, each change is a new line.
 """
 
 import shutil
-import sys
 from collections import deque
 from dataclasses import dataclass
 
+from diegod.cli.terminal.live_lines import LiveLines
 from diegod.models.hints.printable import one_line
 
 _DETAILS_MAX = 20  # for each workload
-#: Erase the row above. Wrapping is off while a line may still change, so that it takes one row.
-_ERASE, _NO_WRAP, _WRAP = "\r\x1b[A\x1b[2K", "\x1b[?7l", "\x1b[?7h"
 _WORKING, _DONE, _FAILED, _UNKNOWN = "…", "✔", "✘", "-"
 
 
@@ -32,13 +30,13 @@ class _Line:
 class ProgressLines:
     def __init__(self) -> None:
         self._lines: dict[str, _Line] = {}  # by workload, while one of them is in progress
-        self._rows = 0  # the screen rows that the lines occupy
+        self._live = LiveLines()
         self._printed: dict[str, str] = {}
         self._details: dict[str, deque[str]] = {}
         self._failed: list[str] = []
 
     def say(self, message: str) -> None:
-        self._draw(f"{message}\n")
+        self._live.print(message)
 
     def remember(self, name: str, detail: str) -> None:
         """Store a line that is printed only if this workload fails."""
@@ -63,18 +61,14 @@ class ProgressLines:
             line.mark = _UNKNOWN
         elif is_over:
             line.mark, line.took_s = _FAILED if has_failed else _DONE, now - line.since_s
-        self._draw()
-
-    def _draw(self, message: str = "") -> None:
-        erased = _ERASE * self._rows
-        lines, self._rows = [*self._lines.values()], 0
+        lines = [*self._lines.values()]
         if any(each.mark == _WORKING for each in lines):
-            columns, rows = shutil.get_terminal_size()
-            texts = [text[: columns - 1] for text in _fitting(lines, max(2, rows - 2))]
-            shown, self._rows = _NO_WRAP + "".join(f"{e}\n" for e in texts) + _WRAP, len(texts)
+            rows = max(2, shutil.get_terminal_size().lines - 2)
+            self._live.show([*_fitting(lines, rows), ""])  # an error then starts on a new row
         else:
-            shown, self._lines = "".join(f"{each}\n" for each in lines), {}
-        print(erased + message + shown, end="", file=sys.stderr, flush=True)
+            self._live.erase()
+            self._lines = {}
+            self.say("\n".join(map(str, lines)))
 
 
 def _fitting(lines: list[_Line], rows: int) -> list[str]:

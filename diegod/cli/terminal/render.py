@@ -82,7 +82,7 @@ class TextTable:
     def lines(self, *, colored: bool = False, color_column: str = "STATE") -> Iterator[str]:
         titles = list(self.titles)
         columns = zip(titles, *self.rows, strict=True)
-        widths = [max(len(text) for text in column) for column in columns]
+        widths = [max(map(_width, column)) for column in columns]
         painted = titles.index(color_column) if colored and color_column in titles else -1
         yield self._line(titles, widths, bold=colored)
         for row in self.rows:
@@ -91,13 +91,26 @@ class TextTable:
     def _line(
         self, texts: Sequence[str], widths: Sequence[int], *, bold: bool = False, painted: int = -1
     ) -> str:
-        padded = [text.ljust(width) for text, width in zip(texts, widths, strict=True)]
+        padded = [_padded(text, width) for text, width in zip(texts, widths, strict=True)]
         padded[-1] = padded[-1].rstrip()
         if bold:
             padded = [f"{_BOLD}{text}{_RESET}" for text in padded]
         if painted >= 0:
             padded[painted] = _painted(padded[painted])
         return "   ".join(padded).rstrip()
+
+
+def _width(text: str) -> int:
+    """Return the columns that the text takes on a terminal. A wide character takes two."""
+    if text.isascii():
+        return len(text)
+    from rich.cells import cell_len  # most tables do not need this import
+
+    return cell_len(text)
+
+
+def _padded(text: str, width: int) -> str:
+    return text + " " * (width - _width(text))
 
 
 def _painted(text: str) -> str:
@@ -110,6 +123,6 @@ def _painted(text: str) -> str:
 def print_fields(fields: Iterable[tuple[str, str]]) -> None:
     """Print one record with a name and a value on each line, omitting empty values."""
     shown = [(name, one_line(value)) for name, value in fields if value]
-    width = max((len(name) for name, _ in shown), default=0)
+    width = max((_width(name) for name, _ in shown), default=0)
     for name, value in shown:
-        sys.stdout.write(f"{name.ljust(width)}   {value}\n")
+        sys.stdout.write(f"{_padded(name, width)}   {value}\n")

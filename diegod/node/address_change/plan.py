@@ -64,15 +64,10 @@ class AddressChange:
         return "::" if is_ipv6 else "0.0.0.0"  # noqa: S104 - the address behind the NAT is unknown
 
     def settings_text(self) -> str:
-        """Raises StartError."""
         text = read_toml(self.config)[0]
-        try:
-            text = with_value(text, "node", "advertise", self.host)
-            text = with_value(text, "node", "bind", self._bind())
-            return with_value(text, "cluster", "endpoints", self.endpoints)
-        except ValueError as error:
-            message = f"{self.config}: {error}. Put the key on its own line, and try again"
-            raise StartError(message, WRONG_USAGE) from None
+        text = with_value(text, "node", "advertise", self.host)
+        text = with_value(text, "node", "bind", self._bind())
+        return with_value(text, "cluster", "endpoints", self.endpoints)
 
     def validate(self, environ: Mapping[str, str], *, is_nat: bool) -> None:
         """Raises StartError."""

@@ -25,7 +25,7 @@ from diegod.v1.brain_pb2 import TestAlertsReply, TestAlertsRequest
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusRequest
 from diegod.v1.ingress_pb2 import GetIngressReply, GetIngressRequest
 from diegod.world.async_programs import run_program_async
-from diegod.world.text_files import TextError, pasted, read_bytes
+from diegod.world.text_files import TextError, decoded, read_bytes
 
 _TOLD_WITHIN_S = 60.0
 _ANSWER_S = 3.0
@@ -39,7 +39,9 @@ def addresses_of(settings: AlertsSettings) -> Sequence[str]:
     addresses = list(settings.to)
     if settings.to_file:
         try:
-            lines = pasted(read_bytes(Path(settings.to_file), SETTINGS_FILE_BYTES_MAX)).splitlines()
+            lines = decoded(
+                read_bytes(Path(settings.to_file), SETTINGS_FILE_BYTES_MAX)
+            ).splitlines()
         except (OSError, TextError) as error:
             why = getattr(error, "strerror", "") or str(error)
             message = f"[alerts] to_file: cannot read {settings.to_file}: {why}"

@@ -68,7 +68,7 @@ def test_suggested_command_does_not_overwrite_a_key_file(tmp_path: Path) -> None
 def test_malformed_key_file_is_rejected(tmp_path: Path, content: bytes | str) -> None:
     with pytest.raises(
         SecurityError,
-        match=r"does not contain .* base64 or 64 hex digits\. Restore the file from your copy",
+        match=r"does not contain (.* UTF-8|.* hex digits)\. Restore the file from your copy",
     ):
         read_key(key_file(tmp_path / "key", content))
 

@@ -28,7 +28,6 @@ def a_task(content: bytes) -> TaskDefinition:
         (codecs.BOM_UTF8, "utf-8"),
         (codecs.BOM_UTF16_LE, "utf-16-le"),
         (codecs.BOM_UTF16_BE, "utf-16-be"),
-        (codecs.BOM_UTF32_LE, "utf-32-le"),
     ],
 )
 @pytest.mark.parametrize("text", [TASK.format("a"), JSON % "é"])
@@ -134,7 +133,7 @@ def test_non_text_bytes_are_rejected_with_their_line() -> None:
 
 def test_a_markdown_code_fence_is_rejected_with_a_hint() -> None:
     (found,) = parse_spec("t", f"```yaml\n{TASK.format('a')}```\n".encode()).problems
-    assert found == "t:1 starts with a Markdown code fence: remove the ``` lines"
+    assert found == "t:1 starts with a Markdown code fence: remove the ` or ~ marks"
 
 
 def test_an_integer_may_be_written_with_a_decimal_point() -> None:

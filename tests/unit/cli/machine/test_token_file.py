@@ -1,4 +1,4 @@
-"""`join --token-file` reads a token however it was saved or pasted."""
+"""`join --token-file` reads a token however it was saved."""
 
 import io
 from collections.abc import Callable
@@ -9,11 +9,11 @@ import pytest
 from diegod.cli.machine.join import _read_token
 from diegod.security.errors import SecurityError
 from diegod.security.tokens import decode, encode
-from tests.unit.saved_text import SAVED
+from tests.unit.saved_text import ENCODED, MARKDOWN
 from tests.unit.security.test_tokens import _token
 
 
-@pytest.mark.parametrize("saved", SAVED.values(), ids=SAVED)
+@pytest.mark.parametrize("saved", ENCODED.values(), ids=ENCODED)
 def test_the_token_is_read_from_a_file_or_standard_input(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, saved: Callable[[str], bytes]
 ) -> None:
@@ -24,10 +24,13 @@ def test_the_token_is_read_from_a_file_or_standard_input(
         assert encode(decode(_read_token(file))) == word
 
 
-def test_a_code_fence_around_a_pasted_token_is_removed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(b"```text\nDGJ1-x\n```\n")))
-    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
-    assert _read_token("-") == "DGJ1-x\n"
+@pytest.mark.parametrize("is_terminal", [False, True])
+@pytest.mark.parametrize("how", ["fence", "tildes", "code span"])
+def test_markdown_around_a_token_is_named_in_the_error(monkeypatch, how, is_terminal):
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(b"\n" + MARKDOWN[how]("DGJ1-x"))))
+    monkeypatch.setattr("sys.stdin.isatty", lambda: is_terminal)
+    with pytest.raises(SecurityError, match="Markdown"):
+        _read_token("-")
 
 
 def test_a_file_that_is_not_text_is_rejected_with_the_cause(tmp_path: Path) -> None:

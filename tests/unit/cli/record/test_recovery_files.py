@@ -20,8 +20,6 @@ TEXT = encode_recovery(RECOVERY)
 SAVED = {
     "Notepad": TEXT.replace("\n", "\r\n").encode("utf-8-sig"),
     "PowerShell": TEXT.encode("utf-16"),
-    "UTF-16 without a BOM": TEXT.encode("utf-16-le"),
-    "Windows-1252": TEXT.encode("cp1252"),
     "a password field": TEXT.replace("\n", "").encode(),
     "a web form": TEXT.replace("\n", " ").replace(" ", "\u00a0\u200b").encode(),
     "a JSON export": json.dumps({"notes": TEXT}).encode(),
@@ -52,6 +50,13 @@ def test_the_error_names_the_damage(tmp_path, text, why):
     with pytest.raises(CliError, match=why) as raised:
         read_recovery(tmp_path / "file")
     assert raised.value.status == USAGE
+
+
+@pytest.mark.parametrize("encoding", ["cp1252", "utf-16-le", "utf-32"])
+def test_the_error_names_a_wrong_encoding(tmp_path, encoding):
+    (tmp_path / "file").write_bytes(TEXT.encode(encoding))
+    with pytest.raises(CliError, match=r"file line 1: .* save it as UTF-8"):
+        read_recovery(tmp_path / "file")
 
 
 def test_a_random_edit_never_gives_other_data():

@@ -72,3 +72,13 @@ def test_an_invalid_memory_size_is_rejected(text: str) -> None:
 def test_ages_and_sizes_are_formatted_with_units() -> None:
     assert [age(s) for s in (-3, 59, 60, 3600, 90_000)] == ["0s", "59s", "1m", "1h", "1d"]
     assert [amount_mb(mb) for mb in (0, 9999, 10_240)] == ["0 MB", "9999 MB", "10.0 GB"]
+
+
+def test_wide_and_combining_characters_do_not_shift_a_column():
+    table = TextTable(["NAME", "N"], [["長い名前", "1"], ["cafe\u0301", "2"], ["web", "3"]])
+    assert [*table.lines()] == [
+        "NAME       N",
+        "長い名前   1",
+        "cafe\u0301       2",
+        "web        3",
+    ]
