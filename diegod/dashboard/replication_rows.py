@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from diegod.models.quantities import seconds_text
 from diegod.models.replication.directories import is_replicated
-from diegod.models.replication.text import seconds_text
 from diegod.models.timestamps import seconds
 from diegod.status import replicas
 from diegod.status.replicas import IsPresent

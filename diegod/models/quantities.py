@@ -1,11 +1,13 @@
-"""Parses and formats sizes and ages, such as 256, 1g and 3m."""
+"""Parses sizes, and formats sizes and durations, such as 256, 1g and 3m."""
 
+import math
 import re
 
 from diegod.models.hints.units import number_for
 
 _BARE = re.compile(r"([0-9]{1,100})|0+[mg](?:i?b)?", re.IGNORECASE)
-_AGES = ((86_400.0, "d"), (3_600.0, "h"), (60.0, "m"))
+_TIME_UNITS = ((86_400, "d"), (3_600, "h"), (60, "m"), (1, "s"))
+_TIME_WORDS = {"d": "day", "m": "min"}
 
 
 def memory_mb(text: str) -> int:
@@ -20,10 +22,32 @@ def memory_mb(text: str) -> int:
 
 def age(seconds: float) -> str:
     """Format an age in its largest whole unit: `12s`, `3m`, `4h`, `2d`."""
-    for unit_s, unit in _AGES:
-        if seconds >= unit_s:
-            return f"{int(seconds // unit_s)}{unit}"
-    return f"{max(0, int(seconds))}s"
+    count, unit = _in_largest_unit(seconds)
+    return f"{count}{unit}"
+
+
+def duration_text(seconds: float) -> str:
+    """Like `age`, for a sentence: `40 s`, `12 min`, `3 h` or `2 days`."""
+    count, unit = _in_largest_unit(seconds)
+    return f"{count} {_TIME_WORDS.get(unit, unit)}{'s' if unit == 'd' and count > 1 else ''}"
+
+
+def _in_largest_unit(seconds: float) -> tuple[int, str]:
+    whole = ((int(seconds // unit_s), unit) for unit_s, unit in _TIME_UNITS if seconds >= unit_s)
+    return next(whole, (0, "s"))
+
+
+def exact_duration(duration_ms: int) -> str:
+    """Format a duration in the largest unit that is exact: `90s`, `2m`, `1500ms`."""
+    for unit_s, unit in _TIME_UNITS:
+        if duration_ms % (unit_s * 1000) == 0:
+            return f"{duration_ms // (unit_s * 1000)}{unit}"
+    return f"{duration_ms}ms"
+
+
+def seconds_text(duration_ms: int) -> str:
+    """Format a duration in seconds, rounded up: `90 s`."""
+    return f"{math.ceil(duration_ms / 1000)} s"
 
 
 def amount_mb(mb: int) -> str:

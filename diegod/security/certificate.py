@@ -110,12 +110,3 @@ def fingerprint(certificate: x509.Certificate) -> str:
 def utc_text(wall_s: float) -> str:
     """Format a time like `2026-11-22 06:10 UTC`."""
     return datetime.fromtimestamp(wall_s, UTC).strftime("%Y-%m-%d %H:%M UTC")
-
-
-def duration_text(seconds: float) -> str:
-    """Format a duration in its largest whole unit: `40 s`, `12 min`, `3 h` or `2 days`."""
-    for unit_s, unit in ((86_400, "day"), (3_600, "h"), (60, "min")):
-        count = int(seconds // unit_s)
-        if count >= 1:
-            return f"{count} {unit}{'s' if unit == 'day' and count > 1 else ''}"
-    return f"{max(0, int(seconds))} s"

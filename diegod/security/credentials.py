@@ -23,8 +23,8 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_private_key,
 )
 
+from diegod.models.quantities import duration_text
 from diegod.security.certificate import (
-    duration_text,
     is_issued_by,
     not_after_s,
     not_before_s,

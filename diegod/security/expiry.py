@@ -7,7 +7,8 @@ certificate.
 
 from collections.abc import Iterator, Mapping
 
-from diegod.security.certificate import duration_text, utc_text
+from diegod.models.quantities import duration_text
+from diegod.security.certificate import utc_text
 from diegod.security.identity import Principal, Role
 
 SOON_S = 7 * 86_400

@@ -2,9 +2,10 @@
 
 from collections.abc import Callable
 
+from diegod.models.quantities import seconds_text
 from diegod.models.replication.directories import is_failing_over
 from diegod.models.replication.promotion import FailoverStage, PromotionVerdict
-from diegod.models.replication.text import complete_until_text, seconds_text, survival_text
+from diegod.models.replication.text import complete_until_text, survival_text
 from diegod.v1.record_pb2 import Volume, VolumeFolder, VolumePromotion, VolumeReplica
 from diegod.v1.volume_pb2 import ReplicaLag, ReplicationStatus, VolumeStatus
 

@@ -5,9 +5,9 @@ from enum import StrEnum
 from types import MappingProxyType
 
 from diegod.models.definitions.volume_locations import recover_command, refill_state
+from diegod.models.quantities import seconds_text
 from diegod.models.replication.directories import is_failing_over
 from diegod.models.replication.promotion import FailoverStage, judge_promotion
-from diegod.models.replication.text import seconds_text
 from diegod.models.timestamps import seconds
 from diegod.status.quorum import QUORUM_FIX, quorum_risk
 from diegod.status.replicas import (

@@ -5,8 +5,7 @@ from collections.abc import Iterator
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from diegod.models.definitions.actions import text_of
-from diegod.models.network.route_option_text import duration_text
-from diegod.models.quantities import age
+from diegod.models.quantities import age, exact_duration
 from diegod.models.schedules.slots import next_slot
 from diegod.models.timestamps import seconds
 from diegod.specs.json_form import json_form
@@ -95,7 +94,7 @@ def schedule_view(now: float) -> RecordView[TaskSchedule]:
 
 
 def _timeout(schedule: TaskSchedule) -> str:
-    return duration_text(limit_ms) if (limit_ms := schedule.app_schedule.timeout_ms) else ""
+    return exact_duration(limit_ms) if (limit_ms := schedule.app_schedule.timeout_ms) else ""
 
 
 def app_schedule_view(now: float) -> RecordView[TaskSchedule]:

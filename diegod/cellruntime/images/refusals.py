@@ -13,8 +13,8 @@ from math import ceil
 from diegod.cellruntime.images.image import ImageError, ImageFault
 from diegod.cellruntime.images.platform import Platform
 from diegod.models.definitions.image_reference import RegistryImage
+from diegod.models.quantities import amount
 
-_GIB = 1 << 30
 _WORDS_MAX = 300
 #: A pull retries for about this long, so it outlasts a shorter pause.
 _WAIT_S_MAX = 15.0
@@ -217,8 +217,8 @@ def wrong_platform(here: Platform, offered: Iterable[Platform]) -> ImageAttemptE
 
 def no_disk_space(needed_bytes: int, free_bytes: int) -> ImageAttemptError:
     why = (
-        f"the image needs {_format_size(needed_bytes)} of disk space, but only"
-        f" {_format_size(free_bytes)} is free: free up disk space on the cell (see diegod df), or"
+        f"the image needs {amount(needed_bytes)} of disk space, but only"
+        f" {amount(free_bytes)} is free: free up disk space on the cell (see diegod df), or"
         " enlarge its disk"
     )
     return ImageAttemptError(ImageFault.NO_ROOM, why)
@@ -229,7 +229,7 @@ def disk_full() -> ImageAttemptError:
 
 
 def too_large(bytes_max: int) -> ImageAttemptError:
-    return damaged(f"its unpacked size exceeds the limit of {_format_size(bytes_max)}")
+    return damaged(f"its unpacked size exceeds the limit of {amount(bytes_max)}")
 
 
 def silent(said: str, host: str) -> ImageAttemptError:
@@ -238,10 +238,6 @@ def silent(said: str, host: str) -> ImageAttemptError:
         return throttled(host)
     why = f"{host} stopped responding: the registry or the network may be overloaded"
     return ImageAttemptError(ImageFault.UNREACHABLE, why, is_transient=True)
-
-
-def _format_size(amount: int) -> str:
-    return f"{amount / _GIB:.1f} GiB" if amount >= _GIB else f"{amount >> 20} MiB"
 
 
 def _last_error(complaint: str) -> str:

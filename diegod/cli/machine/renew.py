@@ -72,8 +72,9 @@ def renew(
 
 
 def _renew_stopped(session: Session, settings: "Settings", *, reset_time: bool) -> None:
+    from diegod.models.quantities import duration_text
     from diegod.node.setup import stored_ca
-    from diegod.security.certificate import CLOCK_SKEW_S, duration_text
+    from diegod.security.certificate import CLOCK_SKEW_S
     from diegod.security.credentials import is_usable
     from diegod.world import RandomIds
 

@@ -2,9 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 
+from diegod.models.quantities import seconds_text
 from diegod.models.replication.directories import is_failing_over
 from diegod.models.replication.promotion import FailoverStage, judge_promotion
-from diegod.models.replication.text import seconds_text, unavailable_state
+from diegod.models.replication.text import unavailable_state
 from diegod.status import replicas
 from diegod.status.replicas import IsPresent
 from diegod.v1.cluster_pb2 import GetStatusReply

@@ -65,6 +65,7 @@ async def move(
             stops = f"stopping {', '.join(running)}, and " if running else ""
             session.say(f"volume {name}: {stops}copying to {cell}. {_CONTINUES}")
         elif moving and moving.moving_to and running:
+            # For 0.6 only: its members ignore `stop_instances` while no brain is active.
             raise CliError(
                 f"the move of volume {name} is waiting, because no brain is active to stop "
                 f"{', '.join(running)}. Repeat this command when diegod status shows a brain"

@@ -10,8 +10,7 @@ from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.deploy.lookup.replica_cells import replication_warning
 from diegod.models import limits
-from diegod.models.quantities import amount_mb
-from diegod.models.replication.text import seconds_text
+from diegod.models.quantities import amount_mb, seconds_text
 from diegod.models.validation.volume_options import max_loss_problem
 from diegod.v1.record_pb2 import Volume
 

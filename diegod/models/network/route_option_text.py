@@ -5,8 +5,8 @@ Each option has the name of the flag that sets it.
 
 from collections.abc import Iterator
 
-from diegod.models import limits
 from diegod.models.network.route_options import option_fields
+from diegod.models.quantities import exact_duration
 from diegod.v1.definition_pb2 import HttpRoute
 
 #: Field of a route -> the name of its option.
@@ -29,7 +29,6 @@ OPTION_NAMES = {
     "error_pages": "error-page",
     "close_connections": "close-connections",
 }
-_UNITS_MS = ((limits.DAY_MS, "d"), (limits.HOUR_MS, "h"), (limits.MINUTE_MS, "m"), (1000, "s"))
 
 
 def option_texts(route: HttpRoute) -> Iterator[tuple[str, str]]:
@@ -45,14 +44,6 @@ def option_texts(route: HttpRoute) -> Iterator[tuple[str, str]]:
 def options_summary(route: HttpRoute) -> list[str]:
     """Return one word for each option that is set, such as `sticky` or `protocol=http2`."""
     return [_word(route, field) for field in option_fields(route)]
-
-
-def duration_text(duration_ms: int) -> str:
-    """Format a duration in the largest unit that is exact: `90s`, `2m`, `1500ms`."""
-    for unit_ms, unit in _UNITS_MS:
-        if duration_ms % unit_ms == 0:
-            return f"{duration_ms // unit_ms}{unit}"
-    return f"{duration_ms}ms"
 
 
 def _word(route: HttpRoute, field: str) -> str:
@@ -83,7 +74,7 @@ def _value(route: HttpRoute, field: str) -> str:
     value = getattr(route, field)
     match field:
         case "hsts_ms" | "timeout_ms" | "websocket_timeout_ms":
-            text = duration_text(value) if value else "off"
+            text = exact_duration(value) if value else "off"
         case "max_body_mb":
             text = f"{value} MB"
         case "protocol":
@@ -94,7 +85,7 @@ def _value(route: HttpRoute, field: str) -> str:
         case "allow_from":
             text = ", ".join(value)
         case "rate_limit":
-            text = f"{value.requests}/{duration_text(value.period_ms or 1000)}"
+            text = f"{value.requests}/{exact_duration(value.period_ms or 1000)}"
         case "redirect_to":
             text = value
         case _:

@@ -1,13 +1,9 @@
 """Describes the state of a replicated directory to users."""
 
-import math
 from datetime import UTC, datetime
 
+from diegod.models.quantities import seconds_text
 from diegod.v1.record_pb2 import PromotionOffer, VolumeFolder
-
-
-def seconds_text(duration_ms: int) -> str:
-    return f"{math.ceil(duration_ms / 1000)} s"
 
 
 def complete_until_text(offer: PromotionOffer) -> str:

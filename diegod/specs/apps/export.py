@@ -9,7 +9,7 @@ from diegod.models import limits
 from diegod.models.databases.names import binding_secret
 from diegod.models.definitions.backend_choice import chosen_backend
 from diegod.models.definitions.repeated_fields import remove_where
-from diegod.models.network.route_option_text import duration_text
+from diegod.models.quantities import exact_duration
 from diegod.models.validation.defaults import DEFAULT_DISK_MB, value_of
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.apps.bindings import app_bindings, bound_database, is_implied, is_url
@@ -67,7 +67,7 @@ def export_manifest(app: RunningApp) -> ExportedManifest:
                 "cron": x.cron,
                 "time-zone": x.time_zone or None,
                 "command": x.command,
-                "timeout": duration_text(x.timeout_ms) if x.timeout_ms else None,
+                "timeout": exact_duration(x.timeout_ms) if x.timeout_ms else None,
             }
             for x in app.schedules
         ],
@@ -148,7 +148,7 @@ def _build(build: BuildConfig, placeholders: Placeholders) -> dict[str, Any]:
         "base-image": build.base_image or None,
         **_environment(build, placeholders, "build."),
         "memory": f"{build.memory_mb}M" if build.memory_mb else None,
-        "timeout": duration_text(build.timeout_ms) if build.HasField("timeout_ms") else None,
+        "timeout": exact_duration(build.timeout_ms) if build.HasField("timeout_ms") else None,
         **{
             field.name: value if isinstance(value, str) else [*value]
             for field, value in build.steps.ListFields()
@@ -174,7 +174,7 @@ def _volume(mount: VolumeMount, volume: Volume) -> str | dict[str, Any]:
     if volume.size_mb not in (0, DEFAULT_VOLUME_MB):
         options["size"] = f"{volume.size_mb}M"
     if volume.replicas > 1:
-        options |= {"replicas": volume.replicas, "max-loss": duration_text(volume.max_loss_ms)}
+        options |= {"replicas": volume.replicas, "max-loss": exact_duration(volume.max_loss_ms)}
     if options.keys() <= {"read-only"} and ":" not in mount.path:
         return f"{mount.volume}:{mount.path}{':ro' if mount.read_only else ''}"
     return {"name": mount.volume, "path": mount.path, **options}
@@ -190,11 +190,11 @@ def _process(process: AppProcess, lrp: LrpDefinition) -> dict[str, Any]:
         del health["health-check-type"]  # the default also waits for a first response
     return {
         "instances": None if autoscale else lrp.instances,
-        "autoscale": {k: duration_text(x) if "window" in k else x for k, x in autoscale.items()},
+        "autoscale": {k: exact_duration(x) if "window" in k else x for k, x in autoscale.items()},
         "memory": None if has_reduced_reservation(lrp) else f"{lrp.memory_mb}M",
         "disk_quota": None if lrp.disk_mb in (0, DEFAULT_DISK_MB) else f"{lrp.disk_mb}M",
         "timeout": _seconds(lrp.start_timeout_ms, value_of(LrpDefinition(), "start_timeout_ms")),
-        "stop-timeout": duration_text(lrp.stop_timeout_ms) if lrp.stop_timeout_ms else 0,
+        "stop-timeout": exact_duration(lrp.stop_timeout_ms) if lrp.stop_timeout_ms else 0,
         "update-order": "stop-first" if lrp.update.order == UpdatePolicy.STOP_FIRST else None,
         **health,
         **_check("readiness-health-check", checks.readiness_checks),

@@ -5,9 +5,9 @@ import time
 import pytest
 from cryptography import x509
 
+from diegod.models.quantities import duration_text
 from diegod.security.certificate import (
     alternative_names,
-    duration_text,
     hosts_of,
     is_issued_by,
     parse_authorities,

@@ -11,9 +11,9 @@ from diegod.models import limits
 from diegod.models.hints.did_you_mean import unknown
 from diegod.models.network.host_names import ascii_hostname, ascii_path, hostname_problems
 from diegod.models.network.route_option_rules import option_problems
-from diegod.models.network.route_option_text import duration_text
 from diegod.models.network.route_options import add_redirect, option_fields, same_route
 from diegod.models.network.routes import route_name, wildcard_problem
+from diegod.models.quantities import exact_duration
 from diegod.specs import route_syntax
 from diegod.specs.compose.configs import secret_name
 from diegod.specs.compose.conversion_report import Conversion
@@ -217,10 +217,10 @@ def _exported(route: HttpRoute, field: str) -> object:
         "response_headers": lambda: dict(sorted(value.items())),
         "error_pages": lambda: {str(each): {"content": value[each]} for each in sorted(value)},
         "allow_from": lambda: list(value),
-        "rate_limit": lambda: f"{value.requests}/{duration_text(value.period_ms or 1000)}",
+        "rate_limit": lambda: f"{value.requests}/{exact_duration(value.period_ms or 1000)}",
         "max_body_mb": lambda: f"{value}m",
         "protocol": lambda: HttpRoute.Protocol.Name(value).lower(),
     }
     if field.endswith("_ms"):
-        return duration_text(value) if value else "off"
+        return exact_duration(value) if value else "off"
     return converters[field]() if field in converters else value

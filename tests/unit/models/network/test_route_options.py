@@ -8,9 +8,10 @@ from diegod.models import limits
 from diegod.models.definitions.field_formats import newer_fields
 from diegod.models.network.host_names import ascii_hostname, hostname_problems, split_route
 from diegod.models.network.route_option_rules import network_problem, option_problems
-from diegod.models.network.route_option_text import OPTION_NAMES, duration_text, option_texts
+from diegod.models.network.route_option_text import OPTION_NAMES, option_texts
 from diegod.models.network.route_options import keep_protection
 from diegod.models.network.routes import new_route_problems, route_problems, wildcard_problem
+from diegod.models.quantities import exact_duration
 from diegod.specs import route_syntax
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, Routes
 from tests.unit.models.network.optioned_route import every_option
@@ -169,7 +170,7 @@ def test_a_body_size_is_not_rounded():
 
 @given(st.integers(1, limits.HSTS_MS_MAX))
 def test_a_printed_duration_is_parsed_to_the_same_value(duration_ms):
-    assert route_syntax.duration_ms(duration_text(duration_ms)) == duration_ms
+    assert route_syntax.duration_ms(exact_duration(duration_ms)) == duration_ms
 
 
 def test_keep_protection_copies_access_restrictions_but_no_other_options():
