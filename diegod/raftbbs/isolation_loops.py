@@ -11,7 +11,6 @@ from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.change_detector import ChangeDetector
 from diegod.raftbbs.core.cells.isolation import isolates_any, with_isolation_block
 from diegod.raftbbs.core.cluster.isolation_default import after_report, isolating_members
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.methods.internal import RingApi
 from diegod.v1.record_pb2 import Cell
@@ -32,16 +31,7 @@ async def report_isolation_setting(
     while True:
         await asyncio.sleep(_CHECK_EVERY_S)
         with handle.state() as state:
-            cluster_format, listed = state.cluster_format(), isolating_members(state)
-        member.noted_alarms.pop("isolation", None)
-        if cluster_format < FORMAT_4:
-            known = member.leadership
-            if isolate_domains and known.leader_id and known.readable_format < FORMAT_4:
-                member.noted_alarms["isolation"] = (
-                    f"{member_id} has [network] isolate_domains set, but no domain is isolated "
-                    "before cluster format 4: upgrade every BBS member"
-                )
-            continue
+            listed = isolating_members(state)
         report = SetIsolationDefault(
             isolate_domains=isolate_domains,
             member_ids=[each.member_id for each in member.members.members],

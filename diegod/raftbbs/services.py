@@ -16,7 +16,6 @@ from diegod.raftbbs.api.cluster.backup import BackupService
 from diegod.raftbbs.api.cluster.cells import CellService
 from diegod.raftbbs.api.cluster.certificate_retries import CertificateRetries
 from diegod.raftbbs.api.cluster.dashboard_settings import GetIngress
-from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.cluster.ingress import IngressService
 from diegod.raftbbs.api.cluster.machines import MachineService
 from diegod.raftbbs.api.cluster.members import MemberService
@@ -36,6 +35,7 @@ from diegod.raftbbs.api.internal.isolation_default import IsolationDefaultServic
 from diegod.raftbbs.api.internal.load import LoadService
 from diegod.raftbbs.api.internal.mesh import MeshService
 from diegod.raftbbs.api.internal.network_nodes import NetworkNodeService
+from diegod.raftbbs.api.internal.old_nodes import OldNodes
 from diegod.raftbbs.api.internal.replicated_volumes import ReplicatedVolumeService
 from diegod.raftbbs.api.internal.ring import RingService
 from diegod.raftbbs.api.internal.route_users import RouteUserService
@@ -77,7 +77,6 @@ from diegod.raftbbs.monitor.probes import PROBE, MemberProbes
 from diegod.raftbbs.offsite.service import OffsiteBackupService
 from diegod.raftbbs.removal import exit_when_removed
 from diegod.raftbbs.revocation import refresh_caller_rules
-from diegod.raftbbs.virtual_ip_backfill import backfill_virtual_ips
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.rpc.revocation import CallerRules
@@ -111,8 +110,7 @@ class MemberServices:
         self._permissions = Permissions(MemberHandle(member))
         self._offsite = OffsiteBackupService(MemberHandle(member), settings, dialer, clock, ids)
         self._instances = InstanceIndex()
-        self._earlier_routers = EarlierRouters(clock.monotonic)
-        self._routers = RouterStreams(MemberHandle(member), self._earlier_routers)
+        self._routers = RouterStreams(MemberHandle(member))
         self._git = GitFollower(GitConnections(MemberHandle(member)), dialer, clock, ids)
         self.caller_rules = CallerRules()
         self.dashboard = DashboardRelay(member)
@@ -123,7 +121,6 @@ class MemberServices:
     def loops(self) -> list[Coroutine[Any, Any, None]]:
         member, dialer, clock = self._member, self._dialer, self._clock
         return [
-            backfill_virtual_ips(member),
             report_isolation_setting(MemberHandle(member), dialer, self._options.isolate_domains),
             self._instances.keep_current(MemberHandle(member)),
             review_cells(MemberHandle(member)),
@@ -141,8 +138,9 @@ class MemberServices:
         self, probes: MemberProbes, connected: Callable[[str], bool], ids: Ids
     ) -> Handlers:
         member, dialer, clock = self._member, self._dialer, self._clock
-        traffic = TrafficService(MemberHandle(member), clock.monotonic, self._earlier_routers)
-        ingress = IngressService(MemberHandle(member), clock, earlier=self._earlier_routers)
+        old_nodes = OldNodes(member, clock.monotonic)
+        traffic = TrafficService(MemberHandle(member), clock.monotonic)
+        ingress = IngressService(MemberHandle(member), clock, old_nodes=old_nodes)
         return {
             **handlers(
                 member,
@@ -150,7 +148,7 @@ class MemberServices:
                 connected,
                 self._settings.lease_ttl_s,
                 clock.wall,
-                self._earlier_routers,
+                old_nodes,
                 self._options.check_setting,
                 self._instances,
                 ingress.get,
@@ -183,7 +181,7 @@ def handlers(
     connected: Callable[[str], bool],
     ttl_s: float,
     wall: Callable[[], float],
-    earlier_routers: EarlierRouters | None = None,
+    old_nodes: OldNodes | None = None,
     check_setting: PluginValueCheck | None = None,
     instances: InstanceIndex | None = None,
     get_ingress: GetIngress | None = None,
@@ -191,6 +189,7 @@ def handlers(
     """Return the handlers of the services that have no background loop."""
     handle = MemberHandle(member)
     images = ImageNames(handle, dialer)
+    old_nodes = old_nodes or OldNodes(member, wall)
     return {
         **images.handlers(),
         **CachedImages(handle, images, dialer).handlers(),
@@ -216,13 +215,13 @@ def handlers(
         **CellService(handle, instances).handlers(),
         **EventService(handle).handlers(),
         **StoryService(handle).handlers(),
-        **RingService(handle, ttl_s, dialer, connected, wall).handlers(),
-        **ServiceWatch(handle, earlier_routers).handlers(),
+        **RingService(handle, ttl_s, old_nodes, dialer, connected, wall).handlers(),
+        **ServiceWatch(handle, old_nodes).handlers(),
         **CertificateService(handle).handlers(),
         **RouteUserService(handle).handlers(),
         **MaintenanceService(handle).handlers(),
         **MeshService(handle).handlers(),
-        **RouterService(handle).handlers(),
+        **RouterService(handle, old_nodes).handlers(),
         **ClusterService(handle, connected, dialer, instances).handlers(),
         **MemberService(handle, connected).handlers(),
         **BackupService(handle).handlers(),

@@ -3,7 +3,7 @@
 import asyncio
 import os
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -24,7 +24,6 @@ from diegod.router.haproxy_ports import Ports, probe_ports
 from diegod.router.haproxy_rejections import Rejections
 from diegod.router.haproxy_routes import RouteBackends, port_name
 from diegod.router.haproxy_state import RouterProxy, route_context, router_proxy
-from diegod.router.haproxy_upgrade import taking_over
 from diegod.router.rules.connections import POOL_NAME_PROBE
 from diegod.router.rules.https import HttpsDefaults
 from diegod.security.https_certificates import new_placeholder
@@ -291,8 +290,7 @@ class HaproxyEmitter:
         if needs_reload and self._has_started:
             with suppress(ConnectionError):  # a dead process must still be replaced
                 await self.requests()  # the new process counts from zero
-        async with nullcontext() if self._has_started else taking_over(self._proxy.control):
-            await self._proxy.apply(wanted.state)
+        await self._proxy.apply(wanted.state)
         self._has_started, self._owners = True, wanted.owners
         return needs_reload
 

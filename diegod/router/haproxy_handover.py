@@ -13,8 +13,6 @@ from diegod.router.rules.connections import NEEDS_NEW_CONNECTION
 
 #: The condition that the client's connection to the router is encrypted.
 IS_TLS = "{ var(txn.tls) -m found }"
-#: For a process of release 0.2, which reports TLS in X-Forwarded-Proto. See `haproxy_upgrade`.
-UPGRADE_SOCKET = "handover-upgrade"
 #: Ends the map value of a route to an HTTP/2 application, whose requests must remain HTTP/2.
 HTTP2_MARK = "|h2"
 _FORWARDS = "{ var(txn.handover) -m found }"
@@ -23,7 +21,7 @@ _FOREVER = "24d"
 
 
 def handover_binds() -> list[str]:
-    names = ("handover-http", "handover-https", UPGRADE_SOCKET)
+    names = ("handover-http", "handover-https")
     return [f"bind unix@{name}.sock accept-proxy name {name}" for name in names]
 
 
@@ -32,10 +30,8 @@ def handover_rules() -> list[str]:
 
     They must precede all other request rules of the frontend, which `allow` skips.
     """
-    upgrade = f"{{ so_name {UPGRADE_SOCKET} }} {{ req.hdr(X-Forwarded-Proto) -m str https }}"
     return [
-        "http-request set-var(txn.tls) bool(1)"
-        f" if {{ ssl_fc }} || {{ so_name handover-https }} || {upgrade}",
+        "http-request set-var(txn.tls) bool(1) if { ssl_fc } || { so_name handover-https }",
         *_forward("current", "{ stopping }"),
     ]
 

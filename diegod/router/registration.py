@@ -2,16 +2,16 @@
 
 import asyncio
 from collections.abc import Collection, Iterable
+from contextlib import suppress
 from typing import Protocol, runtime_checkable
 
 import structlog
 
 from diegod.internal.v1.command_pb2 import RegisterRouter
-from diegod.models.errors import DomainError, Reason
+from diegod.models.errors import DomainError
 
 #: Repeated, because a restore of the store may lose the record.
 _EVERY_S = 60.0
-#: Until the cluster has format 4, the BBS rejects it.
 _AGAIN_S = 5.0
 
 _log = structlog.get_logger("router")
@@ -38,11 +38,8 @@ def registration_of(domain: str, emitters: Iterable[object]) -> RegisterRouter:
 async def withdraw(bbs: RouterRegistry) -> None:
     """Remove this machine's record, if any. Otherwise `status` would report a silent router."""
     while True:
-        try:
+        with suppress(DomainError):
             return await bbs.register_router(RegisterRouter(withdraw=True))
-        except DomainError as error:
-            if error.reason is Reason.UNIMPLEMENTED:
-                return None
         await asyncio.sleep(_AGAIN_S)
 
 

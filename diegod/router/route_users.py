@@ -28,7 +28,7 @@ _POLL_S = 2.0
 _RETRY_S = 0.3
 #: How long the changes of other routes may wait for the users of a new one.
 _NEW_SECRET_WAIT_S = 2.0
-_PERMANENT = (Reason.PERMISSION_DENIED, Reason.UNIMPLEMENTED, Reason.INVALID_REQUEST)
+_PERMANENT = (Reason.PERMISSION_DENIED, Reason.INVALID_REQUEST)
 _SCHEMES: Mapping[int, Literal["crypt", "sha1", "hmac-sha256"]] = {
     RouteUser.CRYPT: "crypt",
     RouteUser.SHA1: "sha1",

@@ -46,10 +46,7 @@ def forwarded_caller(caller: Principal) -> str:
 def with_forwarded_certificate(
     caller: Principal, headers: Iterable[tuple[str, str | bytes]]
 ) -> Principal:
-    """Add the forwarded certificate's details to the caller.
-
-    Members before format 6 omit the header, but their clusters cannot revoke certificates.
-    """
+    """Add the forwarded certificate's details to the caller."""
     if not (value := dict(headers).get(CALLER_CERTIFICATE)):
         return caller
     try:

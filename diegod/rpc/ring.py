@@ -93,7 +93,7 @@ class RingClient:
         except TimeoutError:
             raise DomainError(Reason.UNKNOWN_OUTCOME, "the BBS did not respond in time") from None
         except DomainError as error:
-            if error.reason in (Reason.NOT_LEADER, Reason.UNIMPLEMENTED):
+            if error.reason is Reason.NOT_LEADER:
                 return None
             if error.reason is Reason.UNAVAILABLE:  # a stream can be closed during a write
                 raise DomainError(Reason.UNKNOWN_OUTCOME, error.message) from None
@@ -108,7 +108,7 @@ class RingClient:
     ) -> AsyncIterator[WatchServicesReply]:
         """Stream the services, then each change. Raises COMPACTED if a new snapshot is needed.
 
-        With `for_cell`, a BBS of format 4 sends the cluster network as this cell may reach it.
+        With `for_cell`, the BBS sends the cluster network as this cell may reach it.
         """
         features = ROUTER_FEATURES | {CLUSTER_NETWORK} if for_cell else ROUTER_FEATURES
         request = WatchServicesRequest(from_revision=from_revision, features=sorted(features))
@@ -118,15 +118,10 @@ class RingClient:
             RingApi.WATCH_SERVICES.name, request, complete_updates if for_cell else None
         )
 
-    async def join_network(self, node: NetworkNode) -> NetworkNode | None:
-        """Return this cell's node with its allotted subnets, or None if the BBS is too old."""
-        try:
-            reply = await RingApi.JOIN_NETWORK.call(self._client, JoinNetworkRequest(node=node))
-        except DomainError as error:
-            if error.reason is not Reason.UNIMPLEMENTED:
-                raise
-            return None
-        return reply.node if reply.HasField("node") else None
+    async def join_network(self, node: NetworkNode) -> NetworkNode:
+        """Return this cell's node with its allotted subnets."""
+        reply = await RingApi.JOIN_NETWORK.call(self._client, JoinNetworkRequest(node=node))
+        return reply.node
 
     async def register_router(self, request: RegisterRouter) -> None:
         """Report the names and ports that this node's router serves."""
@@ -186,37 +181,21 @@ class RingClient:
         self._mesh.invalidate()
 
     async def report_traffic(self, request: ReportTrafficRequest) -> None:
-        """Send request counts to the leader, under the method's old name if it runs 0.2."""
-        try:
-            await RingApi.REPORT_TRAFFIC.call(self._client, request)
-        except DomainError as error:
-            if error.reason is not Reason.UNIMPLEMENTED:
-                raise
-            await RingApi.TELL_TRAFFIC.call(self._client, request)
+        """Send request counts to the leader."""
+        await RingApi.REPORT_TRAFFIC.call(self._client, request)
 
     async def read_load(self, request: ReadLoadRequest) -> ReadLoadReply:
         """Return the metrics of autoscaled LRPs. For the brain only."""
         return await RingApi.READ_LOAD.call(self._client, request)
 
     async def report_peers(self, problems: Sequence[PeerProblem]) -> None:
-        """Send all of this cell's current problems to the leader, which stores them for 15 s.
-
-        Does nothing if the leader runs a release without the cluster network.
-        """
-        try:
-            await RingApi.REPORT_PEERS.call(self._client, ReportPeersRequest(problems=problems))
-        except DomainError as error:
-            if error.reason is not Reason.UNIMPLEMENTED:
-                raise
+        """Send all of this cell's current problems to the leader, which stores them for 15 s."""
+        await RingApi.REPORT_PEERS.call(self._client, ReportPeersRequest(problems=problems))
 
     async def report_alarms(self, alarms: Sequence[Alarm], clone_name: str = "") -> None:
-        """Send all of this node's current alarms. Does nothing under a leader of release 0.2."""
+        """Send all of this node's current alarms."""
         request = ReportAlarmsRequest(alarms=alarms, clone_name=clone_name)
-        try:
-            await RingApi.REPORT_ALARMS.call(self._client, request)
-        except DomainError as error:
-            if error.reason is not Reason.UNIMPLEMENTED:
-                raise
+        await RingApi.REPORT_ALARMS.call(self._client, request)
 
     async def renew(self, request: RenewRequest) -> RenewReply:
         """Renew a lease.

@@ -365,10 +365,10 @@ class GetUsageRequest(_message.Message):
     cell_id: _builtins.str
     """Empty: all present cells"""
     host_only: _builtins.bool
-    """Cells measure only their machine. Cells of earlier releases ignore it"""
+    """Cells measure only their machine"""
     @_builtins.property
     def instance_guids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """If set, cells measure only these instances. Cells of earlier releases ignore it"""
+        """If set, cells measure only these instances"""
 
     def __init__(
         self,

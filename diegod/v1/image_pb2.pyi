@@ -322,9 +322,7 @@ class PullImageReply(_message.Message):
         """The TCP ports that the image exposes (EXPOSE), in ascending order"""
 
     @_builtins.property
-    def volumes(self) -> Global___DeclaredVolumes:
-        """Not set by a cell of an earlier release"""
-
+    def volumes(self) -> Global___DeclaredVolumes: ...
     def __init__(
         self,
         *,

@@ -50,7 +50,7 @@ class GetIngressReply(_message.Message):
     """The leader has just changed and a router has not reported yet, or the reply is too large"""
     @_builtins.property
     def routers(self) -> _containers.RepeatedCompositeFieldContainer[Global___IngressRouter]:
-        """By id. Routers of release 0.2 do not report, and are not listed"""
+        """By id"""
 
     @_builtins.property
     def certificates(self) -> _containers.RepeatedCompositeFieldContainer[Global___IngressCertificate]:
@@ -58,7 +58,7 @@ class GetIngressReply(_message.Message):
 
     @_builtins.property
     def earlier_router_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The routers of release 0.2 that have recently contacted the leader. They support no route options"""
+        """Empty. A leader of release 0.6 lists its routers of release 0.2 here"""
 
     @_builtins.property
     def floating_addresses(self) -> _containers.RepeatedCompositeFieldContainer[Global___FloatingAddress]:

@@ -136,7 +136,7 @@ class DesireLrpRequest(_message.Message):
     """
     replace_route_options: _builtins.bool
     """Store each HTTP route exactly as given. Otherwise, a route without options retains its stored options, so that
-    a client of an earlier release cannot remove them by accident.
+    a client cannot remove them by accident.
     """
     app_lock_token: _builtins.int
     """If not 0, the request is rejected unless the lock of the definition's app has this token"""

@@ -239,14 +239,14 @@ class RoleSettings(_message.Message):
     class _StateEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[RoleSettings._State.ValueType], _builtins.type):
         DESCRIPTOR: _descriptor.EnumDescriptor
         NO_REPORT: RoleSettings._State.ValueType  # 0
-        """It is offline, or runs an earlier release"""
+        """It is offline"""
         PENDING: RoleSettings._State.ValueType  # 1
         APPLIED: RoleSettings._State.ValueType  # 2
         """Except for `overridden` and `problems`"""
 
     class State(_State, metaclass=_StateEnumTypeWrapper): ...
     NO_REPORT: RoleSettings.State.ValueType  # 0
-    """It is offline, or runs an earlier release"""
+    """It is offline"""
     PENDING: RoleSettings.State.ValueType  # 1
     APPLIED: RoleSettings.State.ValueType  # 2
     """Except for `overridden` and `problems`"""

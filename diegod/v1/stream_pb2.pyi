@@ -60,7 +60,7 @@ class ReadLogsRequest(_message.Message):
 
     @_builtins.property
     def since(self) -> _timestamp_pb2.Timestamp:
-        """Only output of this period, including both bounds. A cell of an earlier release sends all output."""
+        """Only output of this period, including both bounds."""
 
     @_builtins.property
     def until(self) -> _timestamp_pb2.Timestamp: ...

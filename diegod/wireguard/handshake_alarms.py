@@ -30,7 +30,7 @@ def handshake_alarm(
         )
     result = "blocked" if is_blocked else "not encrypted"
     what = f"container traffic to {_named(hosts)} is {result}: {why}"
-    # Clients of release 0.6 stop an upgrade at any alarm that is not a warning.
+    # For 0.6 only: its clients stop an upgrade at any alarm that is not a warning.
     return Alarm(kind=kind, what=what, fix=fix, is_warning=not is_blocked)
 
 

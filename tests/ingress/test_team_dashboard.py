@@ -16,8 +16,6 @@ from diegod.cli.terminal.errors import REFUSED
 from diegod.models import limits
 from diegod.process.ports import free_ports
 from tests.cluster.browser import chromium
-from tests.cluster.mixed import unpack_release
-from tests.cluster.router_process import router
 from tests.cluster.terminal import ended, new_terminal
 from tests.cluster.waiting import until
 from tests.ingress.site import IMAGE
@@ -575,16 +573,3 @@ def test_the_dashboard_runs_without_root_and_only_while_it_is_enabled(team):
     assert "does not serve the dashboard" in team.site.dev.run("user", "link").err
     team.site.run("config", "set", "dashboard.host", HOST)
     team.await_dashboard()
-
-
-def test_an_earlier_router_withholds_the_host_name(team, tmp_path):
-    """This test is the last, because the cluster remembers such a router for ten minutes."""
-    [port], release = free_ports(1), tmp_path / "release"
-    release.mkdir()
-    unpack_release(3, release)
-    run_service(team, "greedy", "shop", "--route", f"*.{ZONE}")
-    with router(team.site.dev, tmp_path, port, node_id="old", release=release) as process:
-        earlier = replace(team.site, router=process)
-        until("the earlier router is ready", process.is_ready)
-        until("it serves the wildcard", lambda: earlier.request(f"other.{ZONE}").status == 200)
-        assert earlier.request(HOST).status == 503

@@ -111,12 +111,10 @@ class Container:
     #: With `is_let_go`: the drain continues while the instance is busy.
     drain: ConnectionDrain | None = None
     monitor: Monitor | None = None
-    #: The BBS has answered the report of the address, which an earlier release rejects.
+    #: The BBS has answered the report of the address, so it is not repeated.
     is_address_answered: bool = False
     #: The last reason that was reported for not being healthy yet.
     reported_why_starting: str = ""
-    #: The BBS did not store its health, because the cluster is not at format 4 yet.
-    is_health_ignored: bool = False
     #: It has exited or is about to be destroyed, so its health is no longer reported.
     is_out_of_routing: bool = False
     readiness_changes: int = 0

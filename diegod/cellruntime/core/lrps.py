@@ -71,17 +71,6 @@ def on_answered(s: CellState, container: Container, outcome: Outcome, now: float
         return
     row = outcome.actual_lrp
     note_row(container, row, row.provenance.revision, s.facts.cell_id)
-    if pending is not None and pending.command.start_instance.health and not outcome.reason:
-        container.is_health_ignored = not row.health
-    if pending is not None and not outcome.reason and (watch := _port_watch_of(container)):
-        sent = pending.command.start_instance
-        if pending.command.HasField("start_instance") and sent.listening != row.listening:
-            watch.on_ignored(now)
-    said = pending.command.start_instance.unhealthy_reason if pending else ""
-    if said and not row.unhealthy_reason and not row.stopping:
-        # Some BBS members do not yet support letting the brain decide about unhealthy instances.
-        _give_up(s, container, HealthChange(False, f"became unhealthy: {said}"))
-        return
     on_row(s, container, now)
 
 
@@ -213,10 +202,10 @@ def _should_report(container: Container, row: ActualLrp, monitor: Monitor, now: 
         return True
     if bool(row.unhealthy_reason) != bool(monitor.why_unhealthy()):
         return True
-    if monitor.ports is not None and monitor.ports.is_newer_than(row.listening):
+    if monitor.ports is not None and monitor.ports.listening != row.listening:
         return True
     if monitor.status is not None and row.health != monitor.status.health:
-        return not container.is_health_ignored
+        return True
     last = container.unready_reported_at
     if monitor.unready_reason() in ("", row.unready_reason):
         return False
@@ -316,8 +305,6 @@ def probe_due(s: CellState, container: Container, now: float) -> None:
         s.emit(_probe(container, index, checks[index]))
     if monitor.ports is not None and monitor.ports.take_read(now):
         s.emit(i.ReadSockets(container.handle))
-    if monitor.ports is not None and monitor.ports.take_report(now):
-        on_running(s, container, now)
 
 
 def _probe(container: Container, index: int, check: Check) -> i.Probe:

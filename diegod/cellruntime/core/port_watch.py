@@ -17,8 +17,6 @@ from diegod.v1.record_pb2 import Listening
 _WIDENING = 0.02
 _INTERVAL_S_MIN = 0.1
 _INTERVAL_S_MAX = 10.0
-#: A cluster at format 3 does not store the result, so it is reported again at this interval.
-_REPORT_AGAIN_S = 30.0
 
 
 class PortWatch:
@@ -29,7 +27,6 @@ class PortWatch:
         self._ports = {} if checks.every else ports
         self._started_at = started_at
         self._read_at: float | None = started_at if self._ports else None
-        self._report_at: float | None = None
         self.listening = Listening()
         if checks.every:
             probed = {port_of(each) for each in (*checks.liveness, *checks.startup)}
@@ -45,7 +42,7 @@ class PortWatch:
         self.listening.closed_ports.extend(self._ports)
 
     def next_deadline(self) -> float | None:
-        return min((at for at in (self._read_at, self._report_at) if at is not None), default=None)
+        return self._read_at
 
     def take_read(self, now: float) -> bool:
         """Return whether the sockets must be read now. `on_read` receives them."""
@@ -71,16 +68,3 @@ class PortWatch:
         if len(self.listening.open_ports) < len(self._ports):
             interval_s = max(_INTERVAL_S_MIN, (now - self._started_at) * _WIDENING)
             self._read_at = now + min(_INTERVAL_S_MAX, interval_s if table else _INTERVAL_S_MAX)
-
-    def on_ignored(self, now: float) -> None:
-        self._report_at = now + _REPORT_AGAIN_S
-
-    def take_report(self, now: float) -> bool:
-        """Return whether the time has come to repeat an ignored report."""
-        if self._report_at is None or now < self._report_at:
-            return False
-        self._report_at = None
-        return True
-
-    def is_newer_than(self, stored: Listening) -> bool:
-        return self._report_at is None and stored != self.listening

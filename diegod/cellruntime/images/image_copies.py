@@ -32,7 +32,7 @@ from diegod.cellruntime.images.refusals import ImageAttemptError
 from diegod.cellruntime.images.tools import free_bytes
 from diegod.cellruntime.interfaces import RunBlocking
 from diegod.internal.v1.blob_pb2 import FetchBlobRequest
-from diegod.models.errors import DomainError, Reason
+from diegod.models.errors import DomainError
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.methods.internal import BlobApi
 from diegod.v1.cluster_pb2 import Alarm
@@ -182,8 +182,7 @@ class ImageCopies:
             try:
                 await self.check()
             except DomainError as error:
-                if error.reason is not Reason.UNIMPLEMENTED:  # members of an earlier release
-                    _log.info("images.sync_failed", why=error.message)
+                _log.info("images.sync_failed", why=error.message)
             except (OSError, InvalidImageError, ImageAttemptError) as error:
                 _log.warning("images.copy_failed", why=str(error))
 
@@ -223,11 +222,9 @@ class ImageCopies:
         now, listed = self._clock.wall(), await self._bbs.list()
         records = {each.digest: each for each in listed.images}
         removed = recorded - records.keys()
-        aside = removed  # a member of release 0.3 does not report restores
-        if listed.epoch:
-            aside = {
-                *await self._run_blocking(lambda: self._kept.set_aside(removed, listed.epoch, now))
-            }
+        aside = {
+            *await self._run_blocking(lambda: self._kept.set_aside(removed, listed.epoch, now))
+        }
         held = {each.digest for each in self._cache().cached() if each.holders}
         return StoredImages(records, removed, held | aside, aside - held)
 
@@ -238,8 +235,6 @@ class ImageCopies:
 
         An image that is missing in a new epoch may be newer than the restored BBS. Blocking.
         """
-        if not listed.epoch:  # the member runs release 0.3
-            return
         known = {(each.digest, listed.epoch) for each in listed.images if each.digest in here}
         self._kept.set_epoch([digest for digest, _ in known - self._marked], listed.epoch)
         self._kept.note_recorded([digest for digest, _ in known])

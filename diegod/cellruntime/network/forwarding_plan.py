@@ -218,7 +218,6 @@ class ForwardingPlan:
     def _has_other_resolver(self, flow: TrackedFlow, gateways: Collection[str]) -> bool:
         container = self._containers.get(flow.source)
         resolver = self._resolvers[container.scope] if container else ""
-        # The previous release redirected queries to another port of the same address.
         is_redirected = (flow.target, flow.target_port) != (flow.destination, flow.port)
         # A query that was sent while the table was missing has no redirect.
         is_for_cell = is_redirected or flow.destination in (*gateways, DOCKER_RESOLVER)
@@ -356,7 +355,7 @@ class ForwardingPlan:
     def _route_to(self, instance: ServiceInstance) -> CellWay:
         """Return how this cell reaches the instance.
 
-        A cell of an earlier release has no path, and an earlier BBS names no cell.
+        A cell that has not joined the cluster network has no path.
         """
         if way := self._ways.get(instance.cell_id):
             return way

@@ -32,8 +32,8 @@ _log = structlog.get_logger(__name__)
 
 
 class NetworkRegistry(Protocol):
-    async def join_network(self, node: NetworkNode) -> NetworkNode | None:
-        """Return the stored node, or None if the BBS is too old. Raises DomainError."""
+    async def join_network(self, node: NetworkNode) -> NetworkNode:
+        """Return the stored node. Raises DomainError."""
 
 
 def prefix_length(max_containers: int) -> int:
@@ -134,8 +134,7 @@ class NetworkMembership:
         return _REPEAT_S if has_conflict else _ROUTED_REPEAT_S
 
     async def _join(self, report: Callable[[str], None]) -> bool:
-        if not await self._send():
-            return False
+        await self._send()
         try:
             has_moved = await self._move()
         except (BackendError, OSError) as error:
@@ -144,17 +143,17 @@ class NetworkMembership:
             self._move_error = str(error)
             return False
         self._move_error = ""
-        return await self._send() if has_moved else True
+        if has_moved:
+            await self._send()
+        return True
 
-    async def _send(self) -> bool:
+    async def _send(self) -> None:
         reported, node = self._report(), self._report()
         for subnet in node.subnets:
             subnet.in_use = await self.has_containers(subnet.backend)
-        stored = await self._bbs.join_network(node)
-        if stored is not None:
-            self._stored, self._reported = stored, reported
-            self._on_change()
-        return stored is not None
+        self._stored = await self._bbs.join_network(node)
+        self._reported = reported
+        self._on_change()
 
     async def _move(self) -> bool:
         moves = [each for each in self.node().subnets if each.allotted not in ("", each.subnet)]

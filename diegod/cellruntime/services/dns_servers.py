@@ -29,13 +29,9 @@ from diegod.cellruntime.services.dnsmasq import Dnsmasq
 from diegod.models.network.reachability import Scope
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.models.network.services import ZONE
-from diegod.world import Clock, SystemClock, background
+from diegod.world import background
 
 DNS_PORT = 9998
-#: How long the previous release's server runs after the first update. The cell replaces the
-#: firewall rules that redirect to it in that time.
-HANDOVER_S = 10.0
-_PREVIOUS_CONFIG = "dnsmasq.conf"
 _SUBDIRECTORY = "dns"
 _SHARED, _GATEWAYS, _SCOPE_PREFIX = "shared", "gateways", "scope-"
 _BASE_SUFFIX = "-base"
@@ -59,7 +55,6 @@ class DnsServers:
         """`name_servers`: the upstream servers; empty means the host's. `gateways`: further
         addresses that answer like the shared server, for backends outside the cluster network."""
         self._directory = directory / _SUBDIRECTORY
-        self._previous_config = directory / _PREVIOUS_CONFIG
         self._owner_id = owner_id
         self._name_servers = name_servers
         self._gateways = gateways
@@ -69,9 +64,7 @@ class DnsServers:
         self._owners: dict[str, str] = {}  # the server that has, or last had, each address
         self._served: set[str] = set()  # the servers that have loaded their current names
         self._bases: dict[str, BaseNames] = {}  # what each base has loaded
-        self._clock: Clock = SystemClock()  # it times real processes
         self._is_exact = True
-        self._handover_at_s: float | None = None
         self._lock = threading.Lock()  # a cancelled call's thread continues
         self._names = ClusterNames()
         self._addresses: Mapping[Scope, str] | None = None  # None: the servers need an update
@@ -125,8 +118,7 @@ class DnsServers:
         shared = self._configure(_SHARED, dnsmasq.upstream_options(self._name_servers))
         self.shared_address = shared.addresses[0]
         shared.keep_running()
-        if not background.running(dnsmasq.PROGRAM, self._previous_config):
-            self._take_over_gateways()
+        self._serve_gateways()
 
     def _update(self, scopes: Collection[Scope]) -> None:
         """Update the outdated servers.
@@ -139,8 +131,6 @@ class DnsServers:
         outdated = [name for name in (*wanted, _SHARED) if name not in self._served]
         steps = [partial(self._serve, name, wanted.get(name)) for name in outdated]
         _run_all([*steps, *(partial(self._remove, name) for name in unused)])
-        if self._handover_at_s is None:
-            self._handover_at_s = self._clock.monotonic() + HANDOVER_S
 
     def _serve(self, name: str, scope: Scope | None) -> None:
         """dnsmasq 2.85 can claim a name only with its subdomains. There, a scope claims only its
@@ -181,16 +171,9 @@ class DnsServers:
         for server in self._servers.values():
             server.close_outdated_connections()
             server.kill_if_frozen()
-        steps = [server.keep_running for server in self._servers.values()]
-        is_due = self._handover_at_s is not None and self._clock.monotonic() >= self._handover_at_s
-        if is_due and self._previous_config.exists():
-            steps.append(self._take_over_gateways)
-        _run_all(steps)
+        _run_all([server.keep_running for server in self._servers.values()])
 
-    def _take_over_gateways(self) -> None:
-        """Replace the previous release's server, which listens on the gateways of all backends."""
-        if self._previous_config.exists():
-            background.end(dnsmasq.PROGRAM, self._previous_config)
+    def _serve_gateways(self) -> None:
         if self._gateways:
             server = Dnsmasq(self._directory, _GATEWAYS, DNS_PORT)
             server.configure(self._gateways, self._relay_options())
@@ -198,7 +181,6 @@ class DnsServers:
             server.keep_running()
         elif _GATEWAYS in self._servers:
             self._remove(_GATEWAYS)
-        self._previous_config.unlink(missing_ok=True)
 
     def _relay_options(self) -> list[str]:
         return dnsmasq.relay_options(self.shared_address, DNS_PORT)
@@ -233,7 +215,6 @@ class DnsServers:
 
 def remove(directory: Path) -> None:
     """Stop all DNS servers that have their files in this directory. Blocking."""
-    background.end(dnsmasq.PROGRAM, directory / _PREVIOUS_CONFIG)
     for _, server in _existing_servers(directory / _SUBDIRECTORY):
         server.remove()
 

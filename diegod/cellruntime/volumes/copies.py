@@ -149,8 +149,7 @@ class VolumeCopies:
                 try:
                     await self.check()
                 except DomainError as error:
-                    if error.reason is not Reason.UNIMPLEMENTED:  # members of an earlier release
-                        _log.info("volumes.check_failed", why=error.message)
+                    _log.info("volumes.check_failed", why=error.message)
         finally:
             await self.close()
 

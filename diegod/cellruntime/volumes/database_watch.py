@@ -40,7 +40,7 @@ _READ_EVERY_S = 5.0
 _READ_WAIT_S = 0.5
 #: A server restarts within a minute. Without a new container by then, it was stopped or moved.
 _RESTART_WAIT_S = 90.0
-#: The BBS rejects a withdrawal until it has the new primary, and always before format 7.
+#: The BBS rejects a withdrawal until it has the new primary.
 _WITHDRAWAL_ATTEMPTS = 30
 
 

@@ -117,14 +117,13 @@ async def cluster_findings(client: "Client") -> list[UpgradeFinding]:
     from diegod.cli.upgrade.cross_domain_calls import cross_domain_calls
     from diegod.models.validation.admission import problems
     from diegod.raftbbs.store.counters import CLUSTER_FORMAT
-    from diegod.raftbbs.store.migration import readable_formats
 
-    own = Own(__version__, readable_formats(), CLUSTER_FORMAT)
+    own = Own(__version__, CLUSTER_FORMAT)
     status = await client.bbs_status()
     members = [
         Known(member, await _version_of(client, member.address)) for member in status.members
     ]
-    cells = [each.cell.cell_id for each in await client.cells.list()]
+    cells = [each.cell for each in await client.cells.list()]
     lrps = [(await client.lrps.get(e.process_guid)).desired_lrp for e in await client.lrps.list()]
     schedules = [
         (await client.schedules.get(e.name)).definition for e in await client.schedules.list()
@@ -134,12 +133,14 @@ async def cluster_findings(client: "Client") -> list[UpgradeFinding]:
         *((f"schedule {each.name}", each) for each in schedules),
     ]
     return [
-        *findings.of_members(members, own),
+        *findings.of_members(members),
         *findings.of_cluster(status, own),
+        *findings.of_old_nodes(cells, await client.ingress.get(), await client.brains.lock()),
+        *findings.of_git_runners(lrps),
         *findings.of_definitions((what, told) for what, e in stored if (told := problems(e))),
         *cross_domain_calls(((what, w) for what, e in stored for w in _workloads(e)), lrps),
         *findings.of_unsaved_data(await find_unsaved_data(client, lrps)),
-        *findings.order(members, status.leader_id, cells, own),
+        *findings.order(members, status.leader_id, [each.cell_id for each in cells], own),
     ]
 
 

@@ -1,6 +1,8 @@
 """Finds the definitions that seem to call another domain in a way that this version closes. Pure.
 
 It is a guess from their commands, variables and files. It cannot see secrets, images or volumes.
+
+For 0.6 only: its cells resolve short names across domains, and leave inferred ports open.
 """
 
 import re

@@ -1,4 +1,7 @@
-"""Follows the change to WireGuard after an upgrade, which the machines make automatically."""
+"""Follows the change to WireGuard after an upgrade, which the machines make automatically.
+
+For 0.6 only: by default, it does not encrypt the traffic between public addresses.
+"""
 
 from typing import TYPE_CHECKING
 

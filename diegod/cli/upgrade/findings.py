@@ -6,11 +6,21 @@ Pure. Querying the cluster and this machine belongs in `check`.
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from diegod.models.cluster import oldest_release
+from diegod.models.cluster.oldest_release import (
+    INSTALL_FIRST,
+    OLDEST_FORMAT,
+    OLDEST_RELEASE,
+    TOO_OLD,
+)
 from diegod.models.errors import Problem
 from diegod.plugins.registry import PluginEntry, PluginState
 from diegod.v1.cluster_pb2 import Alarm, BbsMember, GetBbsStatusReply, GetVersionReply
+from diegod.v1.ingress_pb2 import GetIngressReply
+from diegod.v1.record_pb2 import Cell, DesiredLrp, Lock
 
 _REDUNDANT = 3  # this many voters tolerate the loss of one
+_JOINING_FORMAT = 1  # of a member that has no state yet
 REFUSES, NOTE, OK, NEXT = "REFUSES", "note", "ok", "next"
 
 
@@ -32,15 +42,13 @@ class Known:
 
 @dataclass(frozen=True)
 class Own:
-    """The formats that this version can read."""
+    """This version, and the newest cluster format that it can read."""
 
     version: str
-    store_formats: range
     cluster_format: int
 
 
-def of_members(members: Sequence[Known], own: Own) -> Iterator[UpgradeFinding]:
-    """Check the members. A version can read a store only if it supports the store's format."""
+def of_members(members: Sequence[Known]) -> Iterator[UpgradeFinding]:
     voters = [each for each in members if not each.member.learner]
     answering = sum(each.version is not None or each.member.connected for each in voters)
     is_enough = answering - 1 > len(voters) // 2  # if one more member stops
@@ -64,14 +72,8 @@ def of_members(members: Sequence[Known], own: Own) -> Iterator[UpgradeFinding]:
                 ),
                 "bring it back online first, or remove it with: diegod bbs remove",
             )
-        elif each.version.store_format not in own.store_formats:
-            yield UpgradeFinding(
-                name,
-                REFUSES,
-                f"its store has format {each.version.store_format}, and {own.version} reads "
-                f"formats {own.store_formats[0]} to {own.store_formats[-1]}",
-                "upgrade to an intermediate version first",
-            )
+        elif oldest_release.is_old_version(each.version.version):
+            yield UpgradeFinding(name, REFUSES, f"{each.version.version} {TOO_OLD}", INSTALL_FIRST)
         else:
             yield UpgradeFinding(
                 name, OK, f"{each.version.version}, store format {each.version.store_format}"
@@ -85,6 +87,13 @@ def of_cluster(status: GetBbsStatusReply, own: Own) -> Iterator[UpgradeFinding]:
         yield UpgradeFinding(
             "format", REFUSES, finding, "use a version that is at least as new as the cluster's"
         )
+    elif status.cluster_format == _JOINING_FORMAT:
+        finding = "the member that has responded is still joining, and does not know the format"
+        yield UpgradeFinding("format", NOTE, finding, "run the check again in a moment")
+    elif status.cluster_format < OLDEST_FORMAT:
+        finding = f"{what}, and an upgrade to {own.version} starts from format {OLDEST_FORMAT}"
+        fix = f"install diegod {OLDEST_RELEASE} on every machine first"
+        yield UpgradeFinding("format", REFUSES, finding, fix)
     elif status.cluster_format < own.cluster_format:
         finding = (
             f"{what}, and changes to {own.cluster_format} once the last member is upgraded. Until "
@@ -98,6 +107,45 @@ def of_cluster(status: GetBbsStatusReply, own: Own) -> Iterator[UpgradeFinding]:
         yield UpgradeFinding("format", OK, what)
     for alarm in status.alarms:
         yield UpgradeFinding("alarm", NOTE, alarm, "resolve it before you upgrade")
+
+
+def of_old_nodes(
+    cells: Iterable[Cell], ingress: GetIngressReply, brain_lock: Lock
+) -> Iterator[UpgradeFinding]:
+    """Report the cells, the routers and the active brain that this version would reject.
+
+    One that is not running does not block the upgrade, because it may never return.
+    """
+    for cell in filter(oldest_release.is_old_cell, cells):
+        yield _of_old_node(f"cell {cell.cell_id}", is_running=cell.state == Cell.PRESENT)
+    for router in ingress.routers:
+        if oldest_release.is_old_version(router.version):
+            yield _of_old_node(f"router {router.node_id}", is_running=router.is_reporting)
+    # For 0.6 only: its leader lists the routers of 0.2, which report no version.
+    for node_id in ingress.earlier_router_ids:
+        yield _of_old_node(f"router {node_id}", is_running=True)
+    role, _, brain_id = brain_lock.owner.partition("/")  # after a restore, the BBS holds it briefly
+    if role == "brain" and oldest_release.is_old_brain(brain_lock.brain):
+        yield _of_old_node(f"brain {brain_id}", is_running=True)
+
+
+def _of_old_node(name: str, *, is_running: bool) -> UpgradeFinding:
+    if is_running:
+        return UpgradeFinding(name, REFUSES, f"it {TOO_OLD}", INSTALL_FIRST)
+    finding = f"it is not running, and {TOO_OLD}. It is rejected if it returns"
+    return UpgradeFinding(name, NOTE, finding, INSTALL_FIRST)
+
+
+def of_git_runners(lrps: Iterable[DesiredLrp]) -> Iterator[UpgradeFinding]:
+    """Report the Git runners that would get no job. `lrps` include their definitions."""
+    for each in lrps:
+        if oldest_release.is_old_git_runner(each.definition) and not each.removing:
+            yield UpgradeFinding(
+                f"Git runner of domain {each.domain}",
+                NOTE if each.stopped else REFUSES,
+                f"it {TOO_OLD}",
+                oldest_release.git_runner_fix("APP", each.domain),
+            )
 
 
 def of_settings(problems: Sequence[str], file: str) -> Iterator[UpgradeFinding]:

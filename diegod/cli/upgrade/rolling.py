@@ -12,7 +12,8 @@ from diegod.cli.rolling.restart import RollingRestart
 from diegod.cli.rolling.rules import (
     in_order,
 )
-from diegod.cli.terminal.errors import CliError
+from diegod.cli.terminal.errors import FAILED, CliError
+from diegod.models.cluster.oldest_release import INSTALL_FIRST, TOO_OLD, is_old_version
 from diegod.status.health import ClusterHealth
 from diegod.views.cluster_health import read_health
 
@@ -41,6 +42,9 @@ class RollingUpgrade(RollingRestart):
                 self.installers[name] = installer
                 self.session.say(f"{name}: checking")
                 await installer.prepare_upgrade(self.packages, cluster)
+                if is_old_version(installer.version):  # such as one with only a standby brain
+                    why = f"{name} has {installer.version}, which {TOO_OLD}"
+                    raise CliError(f"{why}: {INSTALL_FIRST}", FAILED)
                 if not installer.is_current:
                     self._pending[name] = machine
         return in_order(self._pending.values(), leader)

@@ -938,7 +938,7 @@ class RenewReply(_message.Message):
     has_users: _builtins.bool
     """Users must call a member, because the cluster has users or revoked certificates"""
     is_private_by_default: _builtins.bool
-    """For a cell: the cluster has format 5, and `publish-all` is not true"""
+    """For a cell: `publish-all` is not true"""
     watch_address: _builtins.str
     """The remaining fields are sent only to the cells of a large cluster.
     The member that should serve this cell's watches
@@ -1436,7 +1436,7 @@ class Service(_message.Message):
     automatic_hostname: _builtins.bool
     dns_mode: _definition_pb2.LrpDefinition.DnsMode.ValueType
     is_stopped: _builtins.bool
-    """Sent only to routers and earlier cells. It is meant to have no instances"""
+    """Sent only to routers. It is meant to have no instances"""
     @_builtins.property
     def ports(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.PortMapping]: ...
     @_builtins.property
@@ -1447,7 +1447,7 @@ class Service(_message.Message):
     def networks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
     def split(self) -> Global___TrafficSplit:
-        """Sent only to routers and earlier cells. Unset: every instance receives an equal share"""
+        """Sent only to routers. Unset: every instance receives an equal share"""
 
     def __init__(
         self,
@@ -1557,7 +1557,7 @@ class ServiceInstance(_message.Message):
     unproven: _builtins.bool
     """Its status check is starting or fails. It receives traffic only if no other instance can"""
     definition_revision: _builtins.int
-    """Sent only to routers and earlier cells"""
+    """Sent only to routers"""
     ready_revision: _builtins.int
     """See ActualLrp. Of the serving instances with one, only the highest receives connections"""
     @_builtins.property

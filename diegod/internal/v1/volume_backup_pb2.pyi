@@ -87,9 +87,7 @@ class OpenVolumeRepositoryReply(_message.Message):
     @_builtins.property
     def now(self) -> _timestamp_pb2.Timestamp: ...
     @_builtins.property
-    def state(self) -> _backup_pb2.RepositoryState:
-        """Unset before cluster format 5"""
-
+    def state(self) -> _backup_pb2.RepositoryState: ...
     def __init__(
         self,
         *,

@@ -142,7 +142,7 @@ class PullSnapshotReply(_message.Message):
 
     @_builtins.property
     def history(self) -> Global___SnapshotHistory:
-        """In the first reply, up to `snapshot`. Release 0.3 sends none"""
+        """In the first reply, up to `snapshot`"""
 
     def __init__(
         self,

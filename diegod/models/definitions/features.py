@@ -10,7 +10,6 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 
 from diegod.models.network.reachability import is_shared
 from diegod.models.network.workload_names import distinct_name
-from diegod.v1.container_pb2 import ExecBeginning
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 from diegod.v1.record_pb2 import Cell, Domain, PlacementNeeds
 
@@ -89,6 +88,7 @@ NESTED_IMAGE_VOLUMES = "nested-image-volumes"
 #: The cell applies `Domain.confined`.
 CONFINED_DOMAINS = "confined-domains"
 #: The cell applies `NetworkPolicy.isolate_new_domains` and `PortMapping.inferred`.
+#: For 0.6 only: the checks of this feature, because its cells lack it.
 DEFAULT_ISOLATION = "default-isolation"
 #: The cell gives a task a credential, and a socket to the BBS. Only the BBS can request this.
 API_SOCKET = "api-socket"
@@ -247,14 +247,13 @@ ROUTER_FEATURES = frozenset({*_FEATURE_BY_ROUTE_FIELD.values(), CANARY_SHARE})
 #: A router reports this if it reserves the host name of the dashboard.
 DASHBOARD_ROUTE = "dashboard"
 
-# Nodes of cluster format 3 report no features. These two sets never change.
+# For 0.6 only: its members assume these for a cell of format 3, and all must decide alike.
 _FORMAT_3_CELL_FEATURES = frozenset(
     {
         *("container-options", "secrets", "mounts", "egress-rules", "action-trees"),
         *("run-before", "standard-input", "port-options", "grpc-and-plugin-checks"),
     }
 )
-_FORMAT_3_ROUTER_FEATURES = frozenset({"proxy-protocol"})
 
 
 def used_by(definition: Definition) -> list[str]:
@@ -273,25 +272,11 @@ def needed_for_placement(needs: PlacementNeeds, domain: Domain | None) -> tuple[
     return (*needs.features, CONFINED_DOMAINS) if is_confined else tuple(needs.features)
 
 
-def used_by_exec(begin: ExecBeginning) -> list[str]:
-    """Return the features that a cell needs to serve this exec request."""
-    used = {
-        PORT_FORWARD: begin.HasField("forward"),
-        EXEC_OVERRIDES: begin.user or begin.working_dir,
-        DETACHED_EXEC: begin.detach or begin.follow,
-        FILE_CONTENT: begin.files.content,
-        FILE_EDITS: (begin.files.content and begin.files.write)
-        or (begin.files.path and begin.user),
-        BACKGROUND_PROCESSES: begin.keep_background,
-    }
-    return [feature for feature, is_used in used.items() if is_used]
-
-
 def cell_features(cell: Cell) -> frozenset[str]:
-    """Return the features that a cell supports.
+    """Return the features that the replicated rules assume for a cell.
 
-    Cells of cluster formats 2 and 3 report no features. Only a cell of format 3 reports its `os`,
-    which distinguishes the two formats.
+    For 0.6 only: its members still register cells of formats 2 and 3, which report no features.
+    Only a cell of format 3 reports its `os`.
     """
     if cell.features:
         return frozenset(cell.features)
@@ -304,11 +289,6 @@ def missing_features_reason(supported: Collection[str], used: Iterable[str]) -> 
     if missing and FILE_LAYERS in supported and {OUTPUT_IMAGES, CACHE_MOUNTS}.issuperset(missing):
         return f"has no backend that supports {', '.join(missing)}: use runc or docker"
     return f"runs a version of diegod without {', '.join(missing)}: upgrade it" if missing else ""
-
-
-def router_features(reported: Collection[str]) -> frozenset[str]:
-    """Return a router's features. If it reports no features, assume those of cluster format 3."""
-    return frozenset(reported) or _FORMAT_3_ROUTER_FEATURES
 
 
 def unsupported_fields(fields: Iterable[str], supported: Collection[str]) -> list[str]:

@@ -13,7 +13,7 @@ from diegod.cellruntime.images.store import ImageStore
 from diegod.cellruntime.interfaces import RunBlocking
 from diegod.config.schema import Settings
 from diegod.models.cluster.disk_reserves import pull_reserve_bytes
-from diegod.models.errors import DomainError, Reason
+from diegod.models.errors import DomainError
 from diegod.process.live_value import LiveValue
 from diegod.rpc.ring import RingClient
 from diegod.world import Clock
@@ -65,8 +65,6 @@ def logins_of(bbs: RingClient) -> Logins:
         try:
             found = await bbs.read_login(host)
         except DomainError as error:
-            if error.reason is Reason.UNIMPLEMENTED:
-                return None  # members of an earlier release have none
             why = f"cannot get the registry login for {host} from the BBS: {error.message}"
             raise ImageAttemptError(ImageFault.UNREACHABLE, why, is_transient=True) from None
         return Login(found.user, found.password) if found.user else None

@@ -104,7 +104,7 @@ class SettingsFollower:
             report.wait_s = (_RECHECK_S if report.problems else _WAIT_S) if self._is_ready else 1
             try:
                 reply = await SettingApi.SYNC.call(cluster, report, report.wait_s + _REPLY_S)
-            except DomainError as error:  # members of an earlier release lack the method
+            except DomainError as error:
                 _log.debug("settings.sync_failed", why=error.message)
                 cluster.know(self._endpoints())
                 await asyncio.sleep(_RETRY_S + cluster.spread_s())

@@ -36,7 +36,7 @@ class PathReport:
     host: str = ""  # the address with which the machine should join
     local_host: str = ""  # its own address on the route to the members
     unreachable: list[str] = field(default_factory=list)
-    #: The ports at `host` that a member cannot reach. Members of earlier releases are absent.
+    #: The ports at `host` that a member cannot reach.
     blocked: dict[str, list[int]] = field(default_factory=dict)
     tried: list[str] = field(default_factory=list)  # if no member found it at any address
 
@@ -56,13 +56,13 @@ async def probe_paths(query: PathQuery, token: Identity) -> PathReport:
         if silent := [each for each in query.members if each not in answers]:
             return PathReport(local, local, [*silent, *closed])
         hosts = [local, query.public_host or local]
-        if any(each and each.is_translated for each in answers.values()):
+        if any(each.is_translated for each in answers.values()):
             hosts.reverse()  # packets to that member pass the NAT, which changes their source
         ports = await stack.enter_async_context(_listening(query.ports, token.principal.id))
         reports: list[PathReport] = []
         for host in [query.host] if query.host else dict.fromkeys(hosts):
             replies = await _call_backs(dialer, query.members, host, ports)
-            blocked = {a: sorted({*ports} - {*r.reached_ports}) for a, r in replies.items() if r}
+            blocked = {a: sorted({*ports} - {*r.reached_ports}) for a, r in replies.items()}
             silent = [each for each in query.members if each not in replies]
             reports.append(PathReport(host, local, [*silent, *closed], blocked))
             if not any(blocked.values()):
@@ -82,20 +82,16 @@ def _best(reports: Sequence[PathReport], ports: int) -> PathReport:
 
 async def _call_backs(
     dialer: MemberDialer, members: Sequence[str], host: str, ports: Sequence[int]
-) -> dict[str, CallBackReply | None]:
-    """Omit the members that do not respond. None stands for one of an earlier release."""
-    replies: dict[str, CallBackReply | None] = {}
+) -> dict[str, CallBackReply]:
+    """Omit the members that do not respond."""
+    replies: dict[str, CallBackReply] = {}
 
     async def call(address: str) -> None:
         request = CallBackRequest(host=host, ports=ports)
         try:
             replies[address] = await dialer.call(address, MachineApi.CALL_BACK, request, _CALL_S)
         except DomainError as error:
-            if error.reason is Reason.UNIMPLEMENTED:
-                replies[address] = None
-            elif not (
-                isinstance(error, NotConnectedError) or error.reason is Reason.UNKNOWN_OUTCOME
-            ):
+            if not (isinstance(error, NotConnectedError) or error.reason is Reason.UNKNOWN_OUTCOME):
                 raise
 
     await asyncio.gather(*map(call, members))

@@ -14,9 +14,7 @@ from diegod.internal.v1.command_pb2 import Command, Outcome
 from diegod.models.definitions.field_formats import newer_fields
 from diegod.models.definitions.file_layers import layer_references
 from diegod.models.errors import DomainError, Problem, Reason
-from diegod.models.network.exposure import remove_exposure
 from diegod.models.validation import admission
-from diegod.models.validation.constraint_rules import has_placement_rules
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.volume_combinations import combination_problems, combines_volumes
 from diegod.raftbbs.api.resources.built_image_admission import (
@@ -32,14 +30,13 @@ from diegod.raftbbs.api.workloads.lock_admission import LockAdmission
 from diegod.raftbbs.api.workloads.quota_admission import QuotaAdmission
 from diegod.raftbbs.core import FROM_FORMAT, RULES
 from diegod.raftbbs.core.cluster.load_limits import NEW_WORK, QUEUE_DELAY_S_MAX, RETRY_AFTER_S
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_5, FORMAT_8
+from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.record_kind import KEY_BYTES_MAX, USER
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.envelope import EnvelopeError
 from diegod.raftbbs.store.state import StateView
 from diegod.security.identity import Principal
-from diegod.v1.definition_pb2 import LrpDefinition
 
 M = TypeVar("M", bound=Message)
 R = TypeVar("R")
@@ -103,7 +100,7 @@ class MemberHandle:
         self._defer_new_work(command)
         async with self._file_locks.admitted(self, command):
             await self.quotas.admit(self, command)
-            # A workload that precedes format 8 would leave its domain open, also in a new cluster.
+            # For 0.6 only: a workload that precedes format 8 would leave its domain open.
             self.defer_until_format(FORMAT_8 if caller.role == USER else FROM_FORMAT.get(kind, 0))
             outcome = (await self.member.submit([command]))[0]
         raise_if_rejected(outcome)
@@ -129,9 +126,8 @@ class MemberHandle:
     def defer_until_format(self, needed: int) -> None:
         """Raise UNAVAILABLE, which clients retry, if the cluster may soon have format `needed`.
 
-        A new cluster starts at format 1. It first elects a leader, which then raises the format
-        one step per commit. A request that arrives meanwhile must not be treated as if an old
-        member were present.
+        The leader raises the format shortly after the last member is upgraded. A request that
+        arrives meanwhile must not be treated as if an old member were present.
         """
         known = self.member.leadership
         if known.cluster_format >= needed:
@@ -147,7 +143,6 @@ class MemberHandle:
         Raises InvalidRequest with all problems, including missing secrets.
         """
         found = admission.problems(definition)
-        found += self._too_new(definition)
         is_older = self.member.leadership.cluster_format < CLUSTER_FORMAT
         if (
             is_older
@@ -155,9 +150,6 @@ class MemberHandle:
             and not self.has_format(newer.cluster_format)
         ):
             found.append(Problem("", str(newer)))
-        # Every LRP waits for an imminent format 5. Otherwise a new cluster would count as upgraded.
-        if isinstance(definition, LrpDefinition) and not self.has_format(FORMAT_5):
-            remove_exposure(definition)  # everything is public until then
         if has_secrets(definition) and [*self._unresolved(definition)]:
             await self.read(stale=False)  # one of them may have been set a moment ago
             found += self._unresolved(definition)
@@ -174,17 +166,6 @@ class MemberHandle:
                 found += combination_problems(definition, state.volume)
         if found:
             raise invalid(found)
-
-    def _too_new(self, definition: admission.Definition) -> list[Problem]:
-        """Report placement rules before cluster format 3: an earlier brain would ignore them."""
-        if not has_placement_rules(definition) or self.has_format(FORMAT_3):
-            return []
-        return [
-            Problem(
-                "placement",
-                "constraints and host ports need cluster format 3: upgrade every BBS member first",
-            )
-        ]
 
     def _missing_layers(self, definition: admission.Definition) -> list[Problem]:
         if not isinstance(definition, admission.Work) or not definition.volume_mounts:

@@ -21,10 +21,9 @@ from diegod.raftbbs.core.members.peer_table import (
 from diegod.raftbbs.links import Links
 from diegod.raftbbs.member import Member
 from diegod.rpc.dialer import Dialer
-from diegod.rpc.methods.cluster import ClusterApi
 from diegod.rpc.methods.internal import MemberProbeApi, RaftProbeApi
 from diegod.security.identity import Principal
-from diegod.v1.cluster_pb2 import Alarm, GetBbsStatusRequest
+from diegod.v1.cluster_pb2 import Alarm
 from diegod.world import Clock
 
 PROBE = "diegod.internal.v1.MemberProbeService/Probe"
@@ -238,23 +237,20 @@ class MemberProbes:
         ok = True
         try:
             await self._dialer.call(at.raft_address, RaftProbeApi.PROBE, RaftProbe(), _TIMEOUT_S)
-        except DomainError as error:
-            ok = error.reason is Reason.UNIMPLEMENTED
+        except DomainError:
+            ok = False
         peer.raft.record(self._now(), ok=ok)
 
     async def _exchange_reports(self, address: str) -> MemberReport | None:
         """Exchange reports with the member at an address. Return None if nothing responds."""
         try:
-            reply: MemberReport | None = await self._dialer.call(
+            reply: MemberReport = await self._dialer.call(
                 address,
                 MemberProbeApi.PROBE,
                 self.report(),
                 _TIMEOUT_S * timeout_factor(self._member.leased_cells),
             )
-        except DomainError as error:
-            is_earlier = error.reason is Reason.UNIMPLEMENTED
-            reply = await self._report_of_earlier_release(address) if is_earlier else None
-        if reply is None:
+        except DomainError:
             return None
         if reply.caller_is_outdated:
             raise ClonedStoreError(f"{reply.member_id} has seen a later state of this store")
@@ -262,19 +258,6 @@ class MemberProbes:
         if reply.member_id != self._id:
             self.store_checked.set()
         return reply
-
-    async def _report_of_earlier_release(self, address: str) -> MemberReport | None:
-        try:
-            status = await self._dialer.call(
-                address, ClusterApi.GET_BBS_STATUS, GetBbsStatusRequest(), _TIMEOUT_S
-            )
-        except DomainError:
-            return None
-        return MemberReport(
-            member_id=status.member_id,
-            has_leader=bool(status.leader_id),
-            connected=[each.member_id for each in status.members if each.connected],
-        )
 
     def _record(self, report: MemberReport) -> None:
         """Record a member's report, unless it is from another store or epoch.

@@ -11,7 +11,6 @@ from diegod.models.backups.recovery_file import fingerprints_of
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.raftbbs.api.member_handle import ADDITIONAL_WRITE, MemberHandle, invalid
 from diegod.raftbbs.api.resources.volume_coverage import back_up_all, verify_all
-from diegod.raftbbs.core.formats import FORMAT_5
 from diegod.raftbbs.offsite.access import RepositoryAccess
 from diegod.raftbbs.offsite.errors import BACKUP_ERRORS, reason_of
 from diegod.raftbbs.offsite.image_refill import ImageRefill
@@ -96,8 +95,7 @@ class OffsiteBackupService:
         self, request: api.RunBackupRequest, caller: Principal
     ) -> AsyncIterator[BackupProgress]:
         await self._require_set_up()
-        if self._handle.has_format(FORMAT_5):
-            await self._handle.write(caller, request, c.Command(run_backup=c.RunBackup()))
+        await self._handle.write(caller, request, c.Command(run_backup=c.RunBackup()))
         async for name, problem in back_up_all(self._handle, self._dialer):
             yield _of_volume(name, problem, "backed up")
         if self._jobs.lock.locked():

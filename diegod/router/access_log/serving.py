@@ -7,14 +7,12 @@ from typing import Protocol
 import structlog
 
 from diegod.internal.v1.ring_pb2 import AccessLogAnswer, AccessLogQuery
-from diegod.models.errors import DomainError, Reason
+from diegod.models.errors import DomainError
 from diegod.router.access_log.collector import AccessLog, HasAccessLog
 from diegod.telemetry.history.recorder import HistoryRecorder
 from diegod.v1.access_log_pb2 import RouterAccessLog
 
 _RECONNECT_S = 0.25
-#: The retry delay if the leader runs an earlier release.
-_UNSUPPORTED_S = 5.0
 
 _log = structlog.get_logger("router")
 
@@ -33,14 +31,11 @@ def access_log_of(emitters: Iterable[object]) -> AccessLog | None:
 async def serve_queries(bbs: QuerySource, log: AccessLog | None, history: HistoryRecorder) -> None:
     """Runs until it is cancelled. A router without a log reports that in each answer."""
     while True:
-        pause_s = _RECONNECT_S
         try:
             await _serve_one_stream(bbs, log, history)
         except DomainError as error:
             _log.debug("access_log.disconnected", why=error.message)
-            if error.reason is Reason.UNIMPLEMENTED:
-                pause_s = _UNSUPPORTED_S
-        await asyncio.sleep(pause_s)
+        await asyncio.sleep(_RECONNECT_S)
 
 
 async def _serve_one_stream(

@@ -192,10 +192,6 @@ class RingApi:
         frozenset({"brain"}), 4.0, repeatable=True, leader_only=True,
         request_bytes_max=BULK_BYTES_MAX,
     )  # fmt: skip
-    TELL_TRAFFIC = Method(  # the name of ReportTraffic in 0.2
-        "diegod.internal.v1.RingService/TellTraffic", ring_pb2.ReportTrafficRequest,
-        ring_pb2.ReportTrafficReply, ROUTERS | {"cell"}, 5.0, repeatable=True, leader_only=True,
-    )  # fmt: skip
     REPORT_ALARMS = Method(
         "diegod.internal.v1.RingService/ReportAlarms", ring_pb2.ReportAlarmsRequest,
         ring_pb2.ReportAlarmsReply, ROUTERS | {"cell"}, 5.0, repeatable=True, leader_only=True,

@@ -20,6 +20,7 @@ from grpc_reflection.v1alpha.reflection_pb2 import (
 from demo import strangers
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.ring_pb2 import RenewRequest, SubmitRequest
+from diegod.models.definitions.features import CELL_FEATURES, PLACEMENT_PARAMETERS
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc import methods
 from diegod.rpc.methods import METHODS, method
@@ -268,13 +269,20 @@ async def stage(site: Site, member: Node) -> AsyncIterator[Stage]:
         # A brain that was stopped while it acquired the lock holds it until its lease expires.
         async with asyncio.timeout(60):
             while True:
-                acquired = await clients.say("brain/one", acquire_lock=c.AcquireLock(name=LOCK))
+                acquired = await clients.say(
+                    "brain/one",
+                    acquire_lock=c.AcquireLock(
+                        name=LOCK, brain={"features": [PLACEMENT_PARAMETERS]}
+                    ),
+                )
                 if acquired.reason != Reason.LOCK_COLLISION:
                     break
                 await asyncio.sleep(0.2)
         lock, incarnation = done(acquired).lock, {}
         for cell in ("a", "b"):
-            row = record_pb2.Cell(cell_id=cell, zone="z1", address="127.0.0.1:1")
+            row = record_pb2.Cell(
+                features=CELL_FEATURES, cell_id=cell, zone="z1", address="127.0.0.1:1"
+            )
             said = await clients.say(f"cell/{cell}", register_cell=c.RegisterCell(cell=row))
             incarnation[cell] = done(said).cell.incarnation
         yield Stage(clients, lock.token, incarnation)
@@ -320,7 +328,7 @@ async def test_only_the_assigned_cell_can_claim_start_and_remove_an_instance(sta
 async def test_a_command_from_a_stale_cell_incarnation_is_rejected(stage: Stage) -> None:
     task = await stage.placed_task("later", on="a")
     old = stage.incarnation["a"]
-    row = record_pb2.Cell(cell_id="a", zone="z1", address="127.0.0.1:1")
+    row = record_pb2.Cell(features=CELL_FEATURES, cell_id="a", zone="z1", address="127.0.0.1:1")
     again = done(await stage.clients.say("cell/a", register_cell=c.RegisterCell(cell=row))).cell
     assert again.incarnation == old + 1
     start = c.StartTask(task_guid="later", attempt=task.attempt)
@@ -330,7 +338,7 @@ async def test_a_command_from_a_stale_cell_incarnation_is_rejected(stage: Stage)
 
 
 async def test_a_cell_registers_only_itself(stage: Stage) -> None:
-    row = record_pb2.Cell(cell_id="b", zone="z9", address="127.0.0.1:9")
+    row = record_pb2.Cell(features=CELL_FEATURES, cell_id="b", zone="z9", address="127.0.0.1:9")
     said = await stage.clients.say("cell/a", register_cell=c.RegisterCell(cell=row))
     assert said.reason == Reason.PERMISSION_DENIED
 

@@ -3,8 +3,6 @@
 import asyncio
 from typing import Any
 
-import pytest
-
 from diegod.internal.v1.ring_pb2 import JoinNetworkReply, Service, WatchServicesReply
 from diegod.models.definitions.features import CLUSTER_NETWORK
 from diegod.models.errors import DomainError, Reason
@@ -23,17 +21,11 @@ from tests.unit.rpc.scripted_dialer import (
 NODE = NetworkNode(cell_id="c1")
 
 
-@pytest.mark.parametrize(
-    ("answer", "expected"),
-    [
-        (JoinNetworkReply(node=NODE), NODE),
-        (JoinNetworkReply(), None),
-        (DomainError(Reason.UNIMPLEMENTED, "unknown method"), None),
-    ],
-)
-def test_a_join_returns_no_node_if_the_bbs_is_too_old(answer: Answer, expected: object) -> None:
+def test_a_join_returns_the_stored_node() -> None:
+    answer = JoinNetworkReply(node=NODE)
+
     async def scenario(client: ClusterClient) -> None:
-        assert await RingClient(client).join_network(NODE) == expected
+        assert await RingClient(client).join_network(NODE) == NODE
 
     in_virtual_time(ScriptedDialer(answers=lambda address, request: answer), scenario)
 

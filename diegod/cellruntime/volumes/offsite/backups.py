@@ -195,8 +195,6 @@ class VolumeBackups:
                 mark_unrestorable(access.state, each.folder.backup.snapshot_id)
             await self._report_state(repository)
             raise
-        if not access.HasField("state"):  # the cluster cannot store the result before format 5
-            return ""
         checks, directories = access.state.checks, [(d.volume.name, d.folder) for d in group]
         is_damaged = await repository.check(directories, now=check_now)
         if access.state.checks != checks:

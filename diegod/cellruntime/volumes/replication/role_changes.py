@@ -101,13 +101,8 @@ async def read_history(parts: ReplicationParts, view: DirectoryView) -> History:
     if address is None:
         raise DomainError(Reason.CELL_MISSING, f"cell {view.folder.cell_id} was removed")
     request = ReadHistoryRequest(folder_id=view.folder.folder_id)
-    try:
-        read = VolumeReplicaApi.READ_HISTORY
-        return history_of(await parts.dialer.call(address, read, request, _HISTORY_TIMEOUT_S))
-    except DomainError as error:
-        if error.reason is not Reason.UNIMPLEMENTED:
-            raise
-        return ()
+    read = VolumeReplicaApi.READ_HISTORY
+    return history_of(await parts.dialer.call(address, read, request, _HISTORY_TIMEOUT_S))
 
 
 async def _remove_live(parts: ReplicationParts, record: CopyRecord, view: DirectoryView) -> None:

@@ -14,7 +14,6 @@ from diegod.raftbbs.api.auth.issuer import load_issuer
 from diegod.raftbbs.api.auth.permissions import require_admin
 from diegod.raftbbs.api.auth.user_certificates import certificate_of
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
-from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.resources.credentials import state_of
 from diegod.raftbbs.core.resources.settings import setting_value
 from diegod.rpc.handlers import Handlers
@@ -55,9 +54,6 @@ class CredentialService:
         if problems := [*_id_problems(request.credential_id), *_problems(request, caller)]:
             raise invalid(problems)
         self._require_owner(caller, request.user, "create")
-        if not self._handle.has_format(FORMAT_4):
-            message = "credentials need cluster format 4: upgrade every BBS member first"
-            raise DomainError(Reason.INVALID_STATE_TRANSITION, message)
         if request.link_sha256:
             self._require_dashboard()
         if request.csr:
@@ -107,9 +103,6 @@ class CredentialService:
         if problems := [*_user_problems(request.user, caller)]:
             raise invalid(problems)
         self._require_owner(caller, request.user, "revoke")
-        if not self._handle.has_format(FORMAT_6):
-            message = "revoking certificates needs cluster format 6: upgrade every BBS member first"
-            raise DomainError(Reason.INVALID_STATE_TRANSITION, message)
         revoke = c.RevokeAll(user=request.user, caller=certificate_of(caller))
         outcome = await self._handle.write(caller, request, c.Command(revoke_all=revoke))
         return api.RevokeAllReply(revision=outcome.revision)
@@ -146,10 +139,7 @@ class CredentialService:
         return self._get(request.credential_id)
 
     def _require_dashboard(self) -> None:
-        """Raise DomainError unless the dashboard's host name is set.
-
-        The setting also implies cluster format 5.
-        """
+        """Raise DomainError unless the dashboard's host name is set."""
         with self._handle.state() as state:
             if not setting_value(state, DASHBOARD_HOST):
                 raise DomainError(Reason.INVALID_STATE_TRANSITION, NO_DASHBOARD)

@@ -32,7 +32,6 @@ def hide_ingress(reply: GetIngressReply, domains: Collection[str], state: StateV
             if (names := [name for name in each.hostnames if name in covering])
         ),
         is_partial=reply.is_partial,
-        earlier_router_ids=reply.earlier_router_ids,
         failing_sites=(each for each in reply.failing_sites if each.domain in domains),
     )
     reply.CopyFrom(visible)

@@ -7,7 +7,6 @@ import structlog
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.member_handle import MemberHandle, raise_if_rejected
-from diegod.raftbbs.core.formats import FORMAT_6
 from diegod.raftbbs.core.resources.user_certificates import revocation_of
 from diegod.raftbbs.store.state import StateView
 from diegod.security.certificate import utc_text
@@ -58,7 +57,7 @@ class CertificateCheck:
                 f"diegod ca issue user {caller.id}",
             )
         can_record = self._handle.member.leadership.leads and id_ not in self._recording
-        if can_record and not state.get(Credential, id_) and state.cluster_format() >= FORMAT_6:
+        if can_record and not state.get(Credential, id_):
             self._recording[id_] = asyncio.create_task(self._record(caller))
 
     async def _record(self, caller: Principal) -> None:

@@ -5,10 +5,9 @@ from collections.abc import Iterator
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import limits
-from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.errors import Problem
 from diegod.models.validation import field_rules as rules
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
-from diegod.raftbbs.core.formats import FORMAT_5, FORMAT_6
 from diegod.rpc.handlers import Handlers
 from diegod.security.errors import SecurityError
 from diegod.security.identity import Principal, Role
@@ -32,12 +31,6 @@ class UserService:
     async def set(self, request: api.SetUserRequest, caller: Principal) -> api.SetUserReply:
         if problems := list(_problems(request, caller.cluster)):
             raise invalid(problems)
-        if (request.emails or request.groups) and not self._handle.has_format(FORMAT_5):
-            message = "signing in needs cluster format 5: upgrade every BBS member first"
-            raise DomainError(Reason.INVALID_STATE_TRANSITION, message)
-        if request.subjects and not self._handle.has_format(FORMAT_6):
-            message = "subjects need cluster format 6: upgrade every BBS member first"
-            raise DomainError(Reason.INVALID_STATE_TRANSITION, message)
         with self._handle.state() as state:
             was_known = state.user(caller.id) is not None
             before = state.user(request.name) or api.User()

@@ -2,12 +2,10 @@
 
 from collections.abc import Awaitable, Callable
 
-from diegod.models.definitions.features import DASHBOARD_ROUTE
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network import claims
 from diegod.models.settings.keys import DASHBOARD_HOST
 from diegod.raftbbs.api.member_handle import MemberHandle
-from diegod.raftbbs.core.formats import FORMAT_5
 from diegod.raftbbs.store.state import StateView
 from diegod.security.identity import Principal
 from diegod.v1.ingress_pb2 import GetIngressReply, GetIngressRequest
@@ -16,19 +14,14 @@ GetIngress = Callable[[GetIngressRequest, Principal], Awaitable[GetIngressReply]
 
 
 async def require_servable(
-    handle: MemberHandle, get_ingress: GetIngress | None, caller: Principal, key: str, value: str
+    handle: MemberHandle, get_ingress: GetIngress | None, caller: Principal, host: str
 ) -> None:
-    """Raise DomainError if the cluster cannot serve the dashboard with this setting."""
-    why = (
-        "" if handle.has_format(FORMAT_5) else "it needs cluster format 5. Upgrade every BBS member"
-    )
-    if not why and key == DASHBOARD_HOST:
-        ingress = await get_ingress(GetIngressRequest(), caller) if get_ingress else None
-        ingress = ingress or GetIngressReply()
-        with handle.state() as state:
-            why = _obstacle(state, value, ingress) or _earlier_router(ingress)
+    """Raise DomainError if the cluster cannot serve the dashboard at this host name."""
+    ingress = await get_ingress(GetIngressRequest(), caller) if get_ingress else GetIngressReply()
+    with handle.state() as state:
+        why = _obstacle(state, host, ingress)
     if why:
-        raise DomainError(Reason.INVALID_STATE_TRANSITION, f"cannot set {key}: {why}")
+        raise DomainError(Reason.INVALID_STATE_TRANSITION, f"cannot set {DASHBOARD_HOST}: {why}")
 
 
 def _obstacle(state: StateView, host: str, ingress: GetIngressReply) -> str:
@@ -45,16 +38,4 @@ def _obstacle(state: StateView, host: str, ingress: GetIngressReply) -> str:
     names = {host.removesuffix(f".{each.domain}") for each in ingress.routers} - {host}
     for holder in (each for name in sorted(names) for each in state.holders(claims.service(name))):
         return f"{host} is the automatic host name of LRP {holder.process_guid}. Choose another one"
-    return ""
-
-
-def _earlier_router(ingress: GetIngressReply) -> str:
-    """Return an error message if a router runs an earlier release, or "".
-
-    Such a router would respond to the dashboard's requests with status 503.
-    """
-    reporting = (each for each in ingress.routers if each.is_reporting)
-    earlier = [each.node_id for each in reporting if DASHBOARD_ROUTE not in each.features]
-    for node_id in (*earlier, *ingress.earlier_router_ids):
-        return f"router {node_id} runs an earlier release. Upgrade it first"
     return ""

@@ -9,14 +9,15 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
 from diegod.internal.v1 import ring_pb2 as ring
+from diegod.models.cluster.oldest_release import is_old_version
 from diegod.models.network.certificate_states import ALARMING, certificate_state
 from diegod.models.timestamps import NS_PER_S, stamp
-from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.cluster.floating_holders import (
     AgedReports,
     HolderAlarms,
     floating_addresses,
 )
+from diegod.raftbbs.api.internal.old_nodes import OldNodes
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
@@ -50,9 +51,9 @@ class IngressService:
         handle: MemberHandle,
         clock: Clock,
         new_leader_waits_s: float = _NEW_LEADER_WAITS_S,
-        earlier: EarlierRouters | None = None,
+        old_nodes: OldNodes | None = None,
     ) -> None:
-        self._earlier = earlier
+        self._old_nodes = old_nodes or OldNodes(handle.member, clock.monotonic)
         self._handle = handle
         self._clock = clock
         self._new_leader_waits_s = new_leader_waits_s
@@ -79,6 +80,7 @@ class IngressService:
         if known is None or known.digest != request.digest:
             return ring.ReportRouterReply(needs_report=True)
         known.received_s = self._clock.monotonic()
+        self._old_nodes.note(caller, is_old=is_old_version(known.content.router.version))
         if known.received_s - self._holder_alarms.checked_s >= _HOLDER_CHECK_S:
             self._floating_alarms()  # records when each fault started
         return ring.ReportRouterReply()
@@ -97,8 +99,6 @@ class IngressService:
             floating_addresses=floating_addresses(self._aged_reports()),
             failing_sites=self._handle.member.failing_sites,
         )
-        if self._earlier is not None:  # a router that reports has been upgraded
-            reply.earlier_router_ids.extend(sorted(self._earlier.node_ids() - self._reports.keys()))
         size = 0
         for certificate in sorted(self._certificates(), key=_is_healthy):
             size += certificate.ByteSize()
@@ -148,7 +148,7 @@ class IngressService:
         """Drop expired reports.
 
         Those of unregistered routers expire sooner. A router is not registered if its machine was
-        removed, or before cluster format 4.
+        removed.
         """
         for node_id, report in [*self._reports.items()]:
             limit_s = FORGOTTEN_AFTER_S if node_id in registered else REPORTING_WITHIN_S

@@ -19,7 +19,6 @@ from diegod.raftbbs.api.cluster.settings_rollout import mesh_of_cells, stored_va
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
 from diegod.raftbbs.core.cluster import membership
 from diegod.raftbbs.core.cluster.machines import LIFE_OF_PEOPLE_S, is_forgotten
-from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.resources.settings import named_values
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
@@ -151,8 +150,6 @@ class MachineService:
         stored = c.StoredAuthority(
             certificate=authority.certificate_pem, key=request.key, certificate_life_s=life_s
         )
-        if request.revoke_previous and not self._handle.has_format(FORMAT_4):
-            raise _refusal("revoking a CA needs cluster format 4: upgrade every BBS member first")
         save = c.SaveAuthority(authority=stored, revoke_previous=request.revoke_previous)
         save.caller_certificate_id = caller.certificate_id
         command = c.Command(save_authority=save)
@@ -242,13 +239,11 @@ class MachineService:
         if caller.role is Role.USER and asked.principal.id != caller.id:
             with self._handle.state() as state:
                 require_admin(state, caller, "request a certificate for another user")
-        is_recorded = self._handle.has_format(FORMAT_6)
-        if is_recorded and not self._handle.member.leadership.leads:
+        if not self._handle.member.leadership.leads:
             return await self._issue_at_leader(request, caller)
         certificate = issuer.sign(asked, LIFE_OF_PEOPLE_S)
-        if is_recorded:
-            owner = with_certificate(asked.principal, certificate)
-            await record_certificate(self._handle, owner, caller, str(caller))
+        owner = with_certificate(asked.principal, certificate)
+        await record_certificate(self._handle, owner, caller, str(caller))
         return api.IssueCertificateReply(certificate=certificate, authority=issuer.trusted)
 
     async def _issue_at_leader(

@@ -29,5 +29,6 @@ def default_policy(state: StateView) -> NetworkPolicy:
     """Return the policy for the domains that have no record."""
     return NetworkPolicy(
         isolate_by_default=bool(isolating_members(state)),
+        # For 0.6 only: its members do not isolate new domains.
         isolate_new_domains=state.cluster_format() >= FORMAT_8,
     )

@@ -13,7 +13,6 @@ from diegod.raftbbs.api.cluster.network_policy import network_policy
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.cell_checks import ping_cell
 from diegod.raftbbs.core.cluster.isolation_default import isolating_members
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
@@ -73,10 +72,9 @@ class NetworkStatusService:
                 has_restricted_users=any(user.domains for user in state.users()),
                 cluster_format=state.cluster_format(),
             )
-            if reply.cluster_format >= FORMAT_4:  # before that, routers cannot register
-                routers = state.routers()
-                reply.routers = len(routers)
-                reply.router_http_ports.extend(sorted({p for r in routers for p in r.http_ports}))
+            routers = state.routers()
+            reply.routers = len(routers)
+            reply.router_http_ports.extend(sorted({p for r in routers for p in r.http_ports}))
             cell_ids = {node.cell_id for node in reply.nodes}
             cell = (
                 state.cell(request.probing_cell_id) if request.probing_cell_id in cell_ids else None

@@ -17,7 +17,7 @@ from diegod.raftbbs.api.instance_index import InstanceIndex, InstanceSummary
 from diegod.raftbbs.api.member_handle import unhurried
 from diegod.raftbbs.api.workloads.paused_repairs import kept_while_stale, mass_loss_of
 from diegod.raftbbs.api.workloads.schedules import fill_outcome
-from diegod.raftbbs.core.formats import FORMAT_5, is_private_by_default
+from diegod.raftbbs.core.formats import is_private_by_default
 from diegod.raftbbs.offsite.reporting import backup_overview
 from diegod.raftbbs.store.state import StateView
 from diegod.status.health import needs_router
@@ -166,11 +166,8 @@ async def _count_lrps(
 
 
 def _is_open_to_internet(state: StateView) -> bool:
-    """Whether ports are public by default, and a machine has a public address.
-
-    This is False before format 5, when no command can close the ports.
-    """
-    if state.cluster_format() < FORMAT_5 or is_private_by_default(state):
+    """Whether ports are public by default, and a machine has a public address."""
+    if is_private_by_default(state):
         return False
     nodes = (each for each in state.scan(NetworkNode) if not each.HasField("removed_at"))
     return any(has_public_address(each.host_addresses) for each in nodes) or any(

@@ -13,7 +13,6 @@ from diegod.raftbbs.api.cluster.overview import overview
 from diegod.raftbbs.api.cluster.settings import is_admin
 from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.member_handle import MemberHandle
-from diegod.raftbbs.api.resources.databases import all_databases
 from diegod.raftbbs.api.resources.volume_alarms import (
     failover_readiness,
     read_obstacles,
@@ -30,6 +29,7 @@ from diegod.security.identity import Principal
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION
 from diegod.status.database_notes import database_notes
 from diegod.v1 import cluster_pb2 as api
+from diegod.v1.database_pb2 import Database
 from diegod.v1.user_pb2 import User
 
 _SERVICE = "diegod.v1.ClusterService"
@@ -133,7 +133,7 @@ class ClusterService:
                 reply.ssh_destinations.update(named_values(state, SSH))
             of_volumes = volume_alarms(state, caller, now, bbs.members, obstacles)
             of_volumes += await lock_alarms(state, (state.user(caller.id) or User()).domains)
-            notes = database_notes(all_databases(state), TOOLS_VERSION, now)
+            notes = database_notes(state.scan(Database), TOOLS_VERSION, now)
             if obstacles is not None and (
                 readiness := failover_readiness(state, caller, bbs.members, obstacles)
             ):

@@ -9,7 +9,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.network.floating import parse_floating_address
 from diegod.models.network.host_port import host_of
-from diegod.models.settings.keys import DASHBOARD_KEYS, declared_key
+from diegod.models.settings.keys import DASHBOARD_HOST, DASHBOARD_KEYS, declared_key
 from diegod.models.settings.table import setting_key
 from diegod.models.validation.field_rules import shortened
 from diegod.raftbbs.api.auth.redaction import hide_setting
@@ -53,9 +53,8 @@ class SettingService:
             raise invalid([Problem("", problem)])
         if request.key == "router.floating_addresses":
             self._require_unused(json.loads(request.values[0]))
-        if request.key in DASHBOARD_KEYS:
-            value = request.values[0]
-            await require_servable(self._handle, self._get_ingress, caller, request.key, value)
+        if request.key == DASHBOARD_HOST:
+            await require_servable(self._handle, self._get_ingress, caller, request.values[0])
         declared = declared_key(request.key)
         change = c.SetSetting(
             key=request.key,

@@ -11,7 +11,7 @@ from diegod.specs.apps.config import changed_variables
 from diegod.specs.apps.declared_settings import mounted_paths
 from diegod.specs.git.flags import preview_job
 from diegod.v1.app_pb2 import AppConfig, Release
-from diegod.v1.git_pb2 import GitDeployment, GitJob
+from diegod.v1.git_pb2 import GitJob
 from diegod.v1.record_pb2 import App
 
 
@@ -33,9 +33,7 @@ def deployment_job(state: StateView, scope: GitScope) -> GitJob:
     )
     last = last_attempt(branch)
     if last and job.source.path and not deployment.HasField("request"):
-        # A runner of 0.5 reports only the commit's tree.
-        is_live = last.state == GitDeployment.DEPLOYED
-        job.unchanged_tree = last.result.tree or (last.commit.tree if is_live else "")
+        job.unchanged_tree = last.result.tree
     if not scope.is_preview:
         job.flags.CopyFrom(connection.flags)
         return job

@@ -7,7 +7,6 @@ from typing import Any
 
 from diegod.models import limits
 from diegod.models.cluster.epochs import epoch_of
-from diegod.models.definitions.field_formats import COMMIT_STATUSES
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.git import branches
 from diegod.models.git.remotes import connection_problems, git_server, preview_problems
@@ -16,13 +15,13 @@ from diegod.models.lifecycle.apps import app_key
 from diegod.models.settings.keys import DASHBOARD_HOST
 from diegod.raftbbs.api.auth.user_certificates import certificate_of
 from diegod.raftbbs.api.git.connections import GitConnections, find_connection
-from diegod.raftbbs.api.git.credentials import NO_CA, access_obstacle, preview_obstacle
+from diegod.raftbbs.api.git.credentials import NO_CA, preview_obstacle
+from diegod.raftbbs.api.git.obstacles import deployment_obstacle
 from diegod.raftbbs.api.git.polls import Polls
 from diegod.raftbbs.api.git.preview_protection import access_note
 from diegod.raftbbs.api.member_handle import invalid
 from diegod.raftbbs.api.workloads.apps import key_fields
 from diegod.raftbbs.core.apps.git import is_connected
-from diegod.raftbbs.core.formats import FORMAT_6
 from diegod.raftbbs.core.resources.settings import setting_value
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
@@ -101,12 +100,8 @@ class GitService:
     def _check_connect(self, request: api.ConnectGitRequest) -> None:
         if problems := [*connection_problems(request.remote, request.source)]:
             raise invalid(problems)
-        if not self._handle.has_format(FORMAT_6):
-            raise DomainError(Reason.UNIMPLEMENTED, "deployment from Git needs cluster format 6")
         if problems := [*status_problems(request.statuses, request.remote)]:
             raise invalid(problems)
-        if request.statuses.token and not self._handle.has_format(COMMIT_STATUSES.cluster_format):
-            raise DomainError(Reason.RESOURCE_CONFLICT, str(COMMIT_STATUSES))
         with self._handle.state() as state:
             if state.authority() is None:
                 raise DomainError(Reason.INVALID_STATE_TRANSITION, NO_CA)
@@ -213,7 +208,7 @@ class GitService:
                 connection=connection,
                 poll_error=status.error,
                 is_readable=status.is_readable,
-                obstacle=access_obstacle(state, connection),
+                obstacle=deployment_obstacle(state, connection),
                 preview_obstacle=preview_obstacle(state, connection) or status.preview_error,
                 status_error=status.post_error if connection.HasField("statuses") else "",
                 preview_access=access_note(state, connection),

@@ -40,7 +40,7 @@ class HistoryService:
         self._routers.require_leadership()
         period = _valid_period(request, self._clock.wall())
         query, node_id = HistoryQuery(**period._asdict()), request.node_id
-        router_ids, outdated = self._routers.router_ids()
+        router_ids = self._routers.router_ids()
         with self._handle.state() as state:
             cells = [each for each in state.scan(Cell) if node_id in ("", each.cell_id)]
             if not node_id:
@@ -51,13 +51,12 @@ class HistoryService:
         if node_id:
             if not cells and node_id not in router_ids:
                 raise DomainError(Reason.RESOURCE_NOT_FOUND, f"{node_id} is no cell and no router")
-            router_ids, outdated = [] if cells else [node_id], []
+            router_ids = [] if cells else [node_id]
         of_cells, of_routers, events = await asyncio.gather(
             asyncio.gather(*(self._query_cell(each, query) for each in cells)),
             query_routers(self._routers, router_ids, query),
             self._events(each for each in lrps if each.domain == query.domain),
         )
-        of_routers |= dict.fromkeys(outdated, NodeHistory(failure=HistoryGap.OUTDATED))
         by_cell = {cell.cell_id: found for cell, found in zip(cells, of_cells, strict=True)}
         return await asyncio.to_thread(
             merge_history, period, by_cell, of_routers, events, is_machine=bool(node_id)
@@ -89,27 +88,19 @@ class HistoryService:
         if cell.state != Cell.PRESENT:
             return NodeHistory(failure=HistoryGap.UNREACHABLE)
         try:
-            found = await self._dialer.call(
+            return await self._dialer.call(
                 cell.address, NodeHistoryApi.QUERY, query, ANSWERS_WITHIN_S
             )
-        except DomainError as error:
-            is_outdated = error.reason is Reason.UNIMPLEMENTED
-            found = NodeHistory(
-                failure=HistoryGap.OUTDATED if is_outdated else HistoryGap.UNREACHABLE
-            )
-        return found
+        except DomainError:
+            return NodeHistory(failure=HistoryGap.UNREACHABLE)
 
 
 async def query_routers(
     streams: RouterStreams, router_ids: Sequence[str], query: HistoryQuery
 ) -> dict[str, NodeHistory]:
     async def query_one(router_id: str) -> tuple[str, NodeHistory]:
-        # An earlier release reads this as a query for its access log, and returns the last lines.
-        answer = await streams.query(router_id, AccessLogQuery(history=query, tail_lines=1))
-        if answer is not None and answer.HasField("history"):
-            return router_id, answer.history
-        cause = HistoryGap.UNREACHABLE if answer is None else HistoryGap.OUTDATED
-        return router_id, NodeHistory(failure=cause)
+        answer = await streams.query(router_id, AccessLogQuery(history=query))
+        return router_id, answer.history if answer else NodeHistory(failure=HistoryGap.UNREACHABLE)
 
     return dict(await asyncio.gather(*map(query_one, router_ids)))
 

@@ -72,9 +72,7 @@ class LoadService:
             )
         except DomainError:
             return  # the brain reports the instances without counters as missing metrics
-        wanted = set(instance_guids)  # a cell of an earlier release returns all of its containers
         for cell in usage.cells:
             for container in cell.containers:
-                if container.instance_guid in wanted:
-                    counter = reply.cpu_counters[container.instance_guid]
-                    counter.cpu_ns, counter.at_ns = container.usage.cpu_ns, cell.at_ns
+                counter = reply.cpu_counters[container.instance_guid]
+                counter.cpu_ns, counter.at_ns = container.usage.cpu_ns, cell.at_ns

@@ -37,6 +37,7 @@ class MeshService:
             stored = state.scan(StoredSecret, secret_key(MESH, ""))
             nodes = [_node(each.versions[-1]) for each in stored if each.versions]
             subnets = _subnets_by_host(state.scan(NetworkNode) if nodes else ())
+            # For 0.6 only: the check of the format, because its members list no cells.
             lists_cells = (nodes or request.lists_cells) and state.cluster_format() >= FORMAT_8
             cells = [*state.scan(Cell)] if lists_cells else []
         reply = api.ReadMeshReply(nodes=[each for each in nodes if each is not None])

@@ -10,7 +10,6 @@ from diegod.models.validation.network_node_rules import node_problems
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, raise_if_rejected
 from diegod.raftbbs.core.cells.network_nodes import as_reported, join
 from diegod.raftbbs.core.decision import Unchanged
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.view import CommandContext
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
@@ -41,8 +40,6 @@ class NetworkNodeService:
         if problems := list(node_problems(node)):
             raise invalid(problems)
         await self._handle.read(stale=False)
-        if not self._handle.has_format(FORMAT_4):
-            return api.JoinNetworkReply()
         member = self._handle.member
         command = c.Command(
             by=f"bbs/{member.identity.member_id}",

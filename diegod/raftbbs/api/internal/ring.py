@@ -4,12 +4,15 @@ from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 
 from diegod.internal.v1 import ring_pb2 as api
 from diegod.internal.v1.command_pb2 import Command, Outcome
+from diegod.models.cluster.brain_lock import BRAIN_LOCK
+from diegod.models.cluster.oldest_release import is_old_brain, is_old_cell
 from diegod.models.cluster.size import renewal_gather_s, report_gather_s
 from diegod.models.definitions.features import API_SOCKET
 from diegod.models.definitions.image_reference import registry_host
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.git.credentials import issue_credential
 from diegod.raftbbs.api.internal.clones import CloneGuard
+from diegod.raftbbs.api.internal.old_nodes import OldNodes
 from diegod.raftbbs.api.internal.renewal_replies import RenewalReplies
 from diegod.raftbbs.api.internal.standby_claims import lock_of_other, standby_rejection
 from diegod.raftbbs.api.member_handle import MemberHandle, check_metadata_size
@@ -37,11 +40,13 @@ class RingService:
         self,
         handle: MemberHandle,
         lease_ttl_s: float,
+        old_nodes: OldNodes,
         dialer: Dialer | None = None,
         connected: Callable[[str], bool] = lambda member_id: False,
         wall: Callable[[], float] = float,
     ) -> None:
         self._wall = wall
+        self._old_nodes = old_nodes
         self._clones = CloneGuard(handle, dialer)
         self._handle = handle
         self._replies = RenewalReplies(handle, connected)
@@ -99,6 +104,8 @@ class RingService:
         for command in commands:
             command.by = by
             check_metadata_size(command)
+            if too_old := self._old_nodes.rejection(command, caller):
+                return api.SubmitReply(outcomes=[too_old] * len(commands))
             if command.HasField("register_cell") and caller.role is Role.CELL:
                 await self._clones.admit(caller.id, command.register_cell.cell.machine_id)
             elif command.HasField("fire_schedule") and caller.role is Role.BRAIN:
@@ -156,6 +163,7 @@ class RingService:
     async def renew(
         self, requests: AsyncIterator[api.RenewRequest], caller: Principal
     ) -> AsyncIterator[api.RenewReply]:
+        is_old: bool | None = None  # it is read once, because a stream belongs to one process
         async for request in requests:
             key = _key(request, caller)
             member, ttl_s = self._handle.member, self._lease_ttl_s
@@ -163,12 +171,30 @@ class RingService:
                 gather_s = renewal_gather_s(member.leased_cells, ttl_s)
                 if held := await member.renew(key, request.sequence, gather_s):
                     self._clones.note_renewal(request.cell_id)
+                    # An old cell retains its lease, because its tasks would fail without one.
+                    if is_old is None:
+                        is_old = self._is_old_cell(request.cell_id)
+                    if is_old:
+                        self._old_nodes.note(caller, is_old=True)
                 reply = self._replies.for_cell(request.cell_id)
             else:
                 is_own = not lock_of_other(self._handle, key[1], caller)
-                held, reply = is_own and await member.renew(key, request.sequence), api.RenewReply()
+                may_renew = is_own and not self._has_old_brain(key[1])
+                held = may_renew and await member.renew(key, request.sequence)
+                reply = api.RenewReply()
             reply.nonce, reply.held, reply.ttl_ms = request.nonce, held, int(ttl_s * 1000)
             yield reply
+
+    def _is_old_cell(self, cell_id: str) -> bool:
+        with self._handle.state() as state:
+            cell = state.cell(cell_id)
+        return cell is not None and is_old_cell(cell)
+
+    def _has_old_brain(self, lock_name: str) -> bool:
+        """Whether an old brain holds the lock. It must lose it, because it would ignore fields."""
+        with self._handle.state() as state:
+            lock = state.lock(lock_name)
+        return lock_name == BRAIN_LOCK and lock is not None and is_old_brain(lock.brain)
 
 
 def _definition_on(

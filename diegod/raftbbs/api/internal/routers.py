@@ -1,5 +1,6 @@
 """RingService/RegisterRouter: a router reports the names and ports that it serves."""
 
+import asyncio
 from ipaddress import IPv4Address
 
 from diegod.internal.v1 import command_pb2 as c
@@ -7,17 +8,20 @@ from diegod.internal.v1 import ring_pb2 as api
 from diegod.models.errors import Problem
 from diegod.models.limits import HOSTNAME_BYTES_MAX
 from diegod.models.validation.network_node_rules import address_problems
+from diegod.raftbbs.api.internal.old_nodes import OldNodes
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, raise_if_rejected
-from diegod.raftbbs.core.formats import FORMAT_5
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 
 _HTTP_PORTS_MAX = 64
+#: A router sends its first report, with its version, while it registers.
+_FIRST_REPORT_S = 1.0
 
 
 class RouterService:
-    def __init__(self, handle: MemberHandle) -> None:
+    def __init__(self, handle: MemberHandle, old_nodes: OldNodes) -> None:
         self._handle = handle
+        self._old_nodes = old_nodes
 
     def handlers(self) -> Handlers:
         return {"diegod.internal.v1.RingService/RegisterRouter": self.register}
@@ -37,8 +41,9 @@ class RouterService:
             raise invalid([Problem("ip", "is not an IPv4 address")]) from None
         if problems := [*address_problems("addresses", request.addresses)]:
             raise invalid(problems)
-        if not self._handle.has_format(FORMAT_5):  # earlier members would store another record
-            request.ClearField("addresses")
+        if self._old_nodes.is_noted(caller) and not request.withdraw:
+            await asyncio.sleep(_FIRST_REPORT_S)  # it may have just been upgraded
+            self._old_nodes.require_supported(caller, is_old=self._old_nodes.is_noted(caller))
         record = c.StoredRouter(
             node_id=caller.id,
             domain=request.hosts_domain,

@@ -7,7 +7,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 from diegod.internal.v1 import ring_pb2 as ring
-from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
@@ -24,13 +23,7 @@ class _Report:
 
 
 class TrafficService:
-    def __init__(
-        self,
-        handle: MemberHandle,
-        monotonic: Callable[[], float],
-        earlier: EarlierRouters | None = None,
-    ) -> None:
-        self._earlier = earlier
+    def __init__(self, handle: MemberHandle, monotonic: Callable[[], float]) -> None:
         self._handle = handle
         self._monotonic = monotonic
         self._reports: dict[tuple[str, bool], _Report] = {}  # each proxy's latest report
@@ -38,7 +31,6 @@ class TrafficService:
     def handlers(self) -> Handlers:
         return {
             "diegod.internal.v1.RingService/ReportTraffic": self.report,
-            "diegod.internal.v1.RingService/TellTraffic": self.report_of_earlier_node,
             "diegod.v1.LrpService/GetTraffic": self.get,
         }
 
@@ -50,14 +42,6 @@ class TrafficService:
             key = (str(caller), request.from_outside)
             self._reports[key] = _Report(self._monotonic() + _KNOWN_S, request)
         return ring.ReportTrafficReply()
-
-    async def report_of_earlier_node(
-        self, request: ring.ReportTrafficRequest, caller: Principal
-    ) -> ring.ReportTrafficReply:
-        """Accept a report from a node of release 0.2, which calls the method by its former name."""
-        if self._earlier is not None and request.from_outside:
-            self._earlier.notice(caller.id)
-        return await self.report(request, caller)
 
     async def get(self, request: api.GetTrafficRequest, caller: Principal) -> api.GetTrafficReply:
         self._require_leader()

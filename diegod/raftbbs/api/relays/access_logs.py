@@ -34,20 +34,16 @@ class AccessLogRelay:
     async def read(self, request: ReadAccessLogsRequest, caller: Principal) -> ReadAccessLogsReply:
         self._routers.require_leadership()
         wanted = self._permitted(request.filter, caller)
-        current, outdated = self._routers.router_ids()
         queries = {
             router_id: AccessLogQuery(
                 filter=wanted,
                 tail_lines=request.tail_lines,
                 cursor=request.cursors.get(router_id, ""),
             )
-            for router_id in current
+            for router_id in self._routers.router_ids()
         }
         logs = await asyncio.gather(*(self._query(*each) for each in queries.items()))
-        reply = ReadAccessLogsReply(routers=logs)
-        for router_id in outdated:
-            reply.routers.add(router_id=router_id, problem=RouterAccessLog.OUTDATED)
-        return reply
+        return ReadAccessLogsReply(routers=logs)
 
     async def _query(self, router_id: str, query: AccessLogQuery) -> RouterAccessLog:
         answer = await self._routers.query(router_id, query)

@@ -8,7 +8,6 @@ import asyncio
 from collections.abc import AsyncIterator, Iterable, Sequence
 from typing import Any
 
-from diegod.models.definitions.features import MOUNT_OPTIONS
 from diegod.models.definitions.host_access import host_path
 from diegod.models.definitions.image_reference import DOCKER, is_image
 from diegod.models.errors import DomainError, Problem, Reason
@@ -68,7 +67,7 @@ class CachedImages:
                 require_admin(state, caller, f"pull from the host path {path}")
         cells = await self._cells(request.cell_id)
         if request.one_cell:
-            cells = [min(cells, key=_cell_rank)]
+            cells = [min(cells, key=lambda cell: (bool(cell.unhealthy_reason), cell.cordoned))]
         asked = api.ResolveImageRequest(image=request.image, domain=request.domain)
         named = await self._names.resolve(asked, caller)
         wanted = api.PullImageRequest(image=named.image)
@@ -151,11 +150,3 @@ def _problems(request: api.PullImageRequest) -> Iterable[Problem]:
     yield from rules.rootfs("image", request.image)
     if request.image and not is_image(request.image):
         yield Problem("image", "is not an image that a cell can pull")
-
-
-def _cell_rank(cell: Cell) -> tuple[bool, ...]:
-    """Return a sort key for choosing the cell that reads an image.
-
-    A cell of an earlier release does not report the image's volumes.
-    """
-    return bool(cell.unhealthy_reason), MOUNT_OPTIONS not in cell.features, cell.cordoned

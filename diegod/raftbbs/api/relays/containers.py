@@ -3,7 +3,7 @@
 from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
 
-from diegod.models.definitions import features
+from diegod.models.cluster.oldest_release import INSTALL_FIRST, TOO_OLD, is_old_cell
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.api.relays.container_location import locate_container
@@ -40,10 +40,10 @@ class ContainerRelay:
         if not first.begin.goes_on:
             with self._handle.state() as state:
                 check_exec(state, caller, first.begin, cell)
-            if why := features.missing_features_reason(
-                features.cell_features(cell), features.used_by_exec(first.begin)
-            ):
-                raise DomainError(Reason.UNIMPLEMENTED, f"cell {cell.cell_id} {why}")
+            if is_old_cell(cell):  # it has retained its lease, and might ignore the request's user
+                raise DomainError(
+                    Reason.UNIMPLEMENTED, f"cell {cell.cell_id} {TOO_OLD}: {INSTALL_FIRST}"
+                )
             if first.begin.HasField("forward"):
                 _check_forward(first.begin)
                 await self._audit.record(first.begin, caller)

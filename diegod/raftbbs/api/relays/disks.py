@@ -119,8 +119,7 @@ class DiskService:
             if cell.state == Cell.PRESENT:
                 reply = await self._dialer.call(cell.address, called, request, _CELL_TIMEOUT_S)
         except DomainError as error:
-            is_older = error.reason is Reason.UNIMPLEMENTED
-            reply.error = "it runs an earlier release. Upgrade it" if is_older else error.message
+            reply.error = error.message
         reply.cell_id = cell.cell_id
         return reply
 

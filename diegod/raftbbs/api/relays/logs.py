@@ -97,8 +97,6 @@ class LogRelay:
             except DomainError as error:
                 if error.reason is Reason.INVALID_REQUEST:
                     raise
-                if error.reason is Reason.UNIMPLEMENTED:
-                    coverage = ListLogsReply.EARLIER_RELEASE
         elif nanoseconds(cell.since) < nanoseconds(request.since):
             coverage = ListLogsReply.COMPLETE  # it received no instances during the period
         return [ListLogsReply(cell_id=cell.cell_id, coverage=coverage)]
@@ -110,7 +108,7 @@ class LogRelay:
     async def _require_listed(self, cell: Cell, request: ReadLogsRequest) -> None:
         """Raise DomainError unless the cell lists the instance's logs in this domain.
 
-        This is a separate call, because a cell of an earlier release ignores `listed_domain`.
+        This is a separate call, because a cell ignores `listed_domain`.
         """
         guid, domain = request.instance_guid, request.listed_domain
         replies = await self._query(cell, ListLogsRequest(domain=domain, instance_guid=guid))

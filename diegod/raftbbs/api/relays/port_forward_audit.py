@@ -6,7 +6,6 @@ from diegod.internal.v1.command_pb2 import Command, PortForward
 from diegod.internal.v1.ring_pb2 import AuditPortForwardReply, AuditPortForwardRequest
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.member_handle import MemberHandle, raise_if_rejected
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.rpc.methods.internal import RingApi
@@ -35,9 +34,6 @@ class PortForwardAudit:
 
         No connection is forwarded without an entry.
         """
-        if not self._handle.has_format(FORMAT_4):
-            message = "port forwarding needs cluster format 4: upgrade every BBS member first"
-            raise DomainError(Reason.UNIMPLEMENTED, message)
         forward, now_s = begin.forward, self._wall()
         key = (caller.uri, begin.task_guid, begin.instance_guid, forward.port, forward.forward_id)
         if key in self._recorded_at_s and now_s < self._recorded_at_s[key] + _REPEAT_S:

@@ -6,9 +6,7 @@ from contextlib import suppress
 from typing import TypeAlias
 
 from diegod.internal.v1.ring_pb2 import AccessLogAnswer, AccessLogQuery
-from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.member_handle import MemberHandle
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 
@@ -22,11 +20,9 @@ _Queries: TypeAlias = "asyncio.Queue[tuple[AccessLogQuery, asyncio.Future[Access
 
 
 class RouterStreams:
-    def __init__(self, handle: MemberHandle, earlier_routers: EarlierRouters) -> None:
+    def __init__(self, handle: MemberHandle) -> None:
         self._handle = handle
-        self._earlier_routers = earlier_routers
         self._streams: dict[str, _Queries] = {}
-        self._ever_connected: set[str] = set()
         self._connected = asyncio.Event()
 
     def handlers(self) -> Handlers:
@@ -35,13 +31,10 @@ class RouterStreams:
     def connected_ids(self) -> list[str]:
         return sorted(self._streams)
 
-    def router_ids(self) -> tuple[list[str], list[str]]:
-        """Return the routers that should have a stream, and those of release 0.2."""
+    def router_ids(self) -> list[str]:
+        """Return the routers that should have a stream."""
         with self._handle.state() as state:
-            current = {each.node_id for each in state.routers()} | self._streams.keys()
-            if state.cluster_format() < FORMAT_4:  # routers cannot register yet
-                current |= self._ever_connected
-        return sorted(current), sorted(self._earlier_routers.node_ids() - current)
+            return sorted({each.node_id for each in state.routers()} | self._streams.keys())
 
     async def serve(
         self, answers: AsyncIterator[AccessLogAnswer], caller: Principal
@@ -49,7 +42,6 @@ class RouterStreams:
         self.require_leadership()
         stream: _Queries = asyncio.Queue(maxsize=1)
         self._streams[caller.id] = stream
-        self._ever_connected.add(caller.id)
         self._connected.set()
         self._connected = asyncio.Event()
         number = 0

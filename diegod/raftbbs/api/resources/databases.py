@@ -5,20 +5,17 @@ from collections.abc import Callable, Iterator, Sequence
 from diegod.database_tools.layout import MEMBERS
 from diegod.internal.v1.command_pb2 import Command, UpdateDatabase
 from diegod.models import limits
-from diegod.models.databases.names import NAME_RULE, is_valid_name, volume_name
-from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.databases.names import NAME_RULE, is_valid_name
+from diegod.models.errors import Problem
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
-from diegod.raftbbs.core.formats import FORMAT_7
 from diegod.raftbbs.core.resources.scoped_names import lrp_in
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
-from diegod.specs.databases.restores import requested_restore, restore_guid
 from diegod.status.database_notes import failover_alarms, primary_alarms
 from diegod.v1 import database_pb2 as api
 from diegod.v1.cluster_pb2 import Alarm
-from diegod.v1.definition_pb2 import TaskDefinition
 
 _SERVICE = "diegod.v1.DatabaseService"
 #: The end of the year 9999. Later times cannot be formatted.
@@ -45,11 +42,10 @@ class DatabaseService:
         self, request: api.ListDatabasesRequest, caller: Principal
     ) -> api.ListDatabasesReply:
         await self._handle.read(request.stale)
-        if not self._handle.has_format(FORMAT_7):  # the same reason as from an earlier member
-            why = "the records of databases need cluster format 7: upgrade every BBS member first"
-            raise DomainError(Reason.UNIMPLEMENTED, why)
         with self._handle.state() as state:
-            found = [each for each in all_databases(state) if request.domain in ("", each.domain)]
+            found = [
+                each for each in state.scan(api.Database) if request.domain in ("", each.domain)
+            ]
             return api.ListDatabasesReply(databases=found, revision=state.counters().revision)
 
     async def update(
@@ -70,17 +66,6 @@ class DatabaseService:
         update.DiscardUnknownFields()
         outcome = await self._handle.write(caller, request, Command(update_database=update))
         return api.UpdateDatabaseReply(revision=outcome.revision)
-
-
-def all_databases(state: StateView) -> Iterator[api.Database]:
-    """Yield the records. For a restore by a client of 0.5, only its task has the source."""
-    for each in state.scan(api.Database):
-        operation, volume = each.operation, state.volume(volume_name(each.domain, each.name))
-        if operation.kind == operation.RESTORE and not operation.source and volume:
-            task = TaskDefinition.FromString(state.task_definition(restore_guid(volume)) or b"")
-            if task.domain == each.domain:
-                operation.MergeFrom(requested_restore(task))
-        yield each
 
 
 def missing_primary(state: StateView, record: api.Database, now: float) -> Iterator[Alarm]:

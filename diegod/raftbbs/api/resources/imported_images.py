@@ -16,7 +16,6 @@ from diegod.raftbbs.api.auth.permissions import require_domains
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
 from diegod.raftbbs.api.resources.unused_images import unused_digests
 from diegod.raftbbs.change_detector import ChangeDetector
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -72,11 +71,11 @@ class ImportedImageService:
             digest=request.digest, size=request.size, cell_ids=[request.cell_id]
         )
         if request.is_layer:
-            self._require_domain(caller, request.domain, "is_layer", "file layers")
+            self._require_domain(caller, request.domain)
             image.layer_domain, image.app = request.domain, request.app
             await self._remove_unused(caller, request)  # first, in case the domain is at its limit
         elif request.app:
-            self._require_domain(caller, request.domain, "app", "built images")
+            self._require_domain(caller, request.domain)
             image.built_domain, image.app = request.domain, request.app
         else:
             image.names.append(full_name(request.name))
@@ -125,15 +124,11 @@ class ImportedImageService:
         """
         with self._handle.state() as state:
             require_domains(state.user(caller.id), [domain])
-            has_users = state.has_users()
-        return has_users and self._handle.has_format(FORMAT_4)
+            return state.has_users()
 
-    def _require_domain(self, caller: Principal, domain: str, field: str, what: str) -> None:
+    def _require_domain(self, caller: Principal, domain: str) -> None:
         with self._handle.state() as state:
             require_domains(state.user(caller.id), [domain])
-        if not self._handle.has_format(FORMAT_4):
-            why = f"{what} need cluster format 4: upgrade every BBS member first"
-            raise invalid([Problem(field, why)])
 
     def _choose_cell(self, preferred_cell_id: str) -> Cell:
         """Choose the cell that receives a new image.

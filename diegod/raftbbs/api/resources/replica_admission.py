@@ -3,27 +3,20 @@
 from collections import Counter
 from collections.abc import AsyncIterator
 
-from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.errors import DomainError, Reason
 from diegod.models.replication.mounts import combination_problem
 from diegod.models.validation.volume_options import conversion_size_problem
-from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
+from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
 from diegod.raftbbs.api.resources.volume_lag import measure
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.v1.record_pb2 import PlacementNeeds, Task, Volume
 
 
 async def admit_creation(handle: MemberHandle, volume: Volume) -> None:
-    """Raise DomainError if a new volume cannot be replicated.
-
-    A member of an earlier release would create a plain volume.
-    """
+    """Raise DomainError if a new volume cannot be replicated."""
     if volume.replicas < 2 and not volume.max_loss_ms:
         return
-    if not handle.has_format(FORMAT_4):
-        why = "need cluster format 4: upgrade every BBS member first"
-        raise invalid([Problem("replicas", why)])
     await handle.read(stale=False)
     async with handle.snapshot() as state:
         if state.volume(volume.name) is None:

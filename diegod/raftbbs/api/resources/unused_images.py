@@ -10,7 +10,6 @@ from diegod.internal.v1.command_pb2 import Command, RemoveImage
 from diegod.models.errors import DomainError
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
 from diegod.raftbbs.core.apps.records import tasks_of
-from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.resources.imported_images import is_recent
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.app_pb2 import Release
@@ -47,7 +46,7 @@ async def prunable_images(
         if not is_recent(image, now):
             return True
         is_awaited = any(domain == locked and since_ns >= at_ns for locked, at_ns in locks)
-        return bool(image.app) and not is_awaited and state.cluster_format() >= FORMAT_6
+        return bool(image.app) and not is_awaited
 
     completed = {
         state.tables.tasks.number(state.transaction, task.task_guid)
@@ -85,12 +84,9 @@ async def keep_collecting_images(handle: MemberHandle, wall: Callable[[], float]
 
 
 async def collect_images(handle: MemberHandle, now: float) -> None:
-    """Remove unused images, on the leader.
-
-    Before cluster format 4, members accept a removal only from a user.
-    """
+    """Remove unused images, on the leader."""
     member = handle.member
-    if not member.leadership.leads or member.leadership.cluster_format < FORMAT_4:
+    if not member.leadership.leads:
         return
     await handle.read(stale=False)
     async with handle.snapshot() as state:

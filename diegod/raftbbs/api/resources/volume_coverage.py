@@ -6,7 +6,6 @@ from collections.abc import AsyncIterator, Iterator
 from diegod.internal.v1.volume_backup_pb2 import RunVolumeBackupsRequest
 from diegod.models.backups.policy import BackupPolicy
 from diegod.models.backups.volumes import FIRST_BACKUP_S, destination_id, gets_backups
-from diegod.models.definitions.features import VOLUME_REFILLS
 from diegod.models.errors import DomainError
 from diegod.models.timestamps import seconds
 from diegod.raftbbs.api.member_handle import MemberHandle
@@ -67,9 +66,7 @@ def verify_all(handle: MemberHandle, dialer: Dialer) -> AsyncIterator[VolumeResu
 
 
 def cell_problem(cell: Cell | None) -> str:
-    if cell is None or cell.state != Cell.PRESENT:
-        return "is missing"
-    return "" if VOLUME_REFILLS in cell.features else "runs an earlier release: upgrade it"
+    return "is missing" if cell is None or cell.state != Cell.PRESENT else ""
 
 
 async def _run_on_cells(

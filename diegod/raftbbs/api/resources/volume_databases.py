@@ -22,7 +22,7 @@ _TIMEOUT_S = 1.0  # shorter than a client waits for one member
 async def add_databases(
     handle: MemberHandle, dialer: Dialer, statuses: Collection[VolumeStatus], now: float
 ) -> None:
-    """Fill in `database`. A cell that does not respond or runs an earlier release adds nothing."""
+    """Fill in `database`. A cell that does not respond adds nothing."""
     by_cell: dict[str, list[VolumeStatus]] = {}
     for each in statuses:
         if each.volume.name.startswith(PREFIX):

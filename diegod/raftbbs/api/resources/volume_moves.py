@@ -18,7 +18,7 @@ _TIMEOUT_S = 1.0  # shorter than a client waits for one member
 async def add_progress(
     handle: MemberHandle, dialer: Dialer, statuses: Collection[VolumeStatus]
 ) -> None:
-    """Fill in `moves`. A cell that does not answer, or runs an earlier release, adds nothing."""
+    """Fill in `moves`. A cell that does not answer adds nothing."""
     targets = {each.moving_to for status in statuses for each in status.volume.folders} - {""}
     with handle.state() as state:
         cells = [cell for each in sorted(targets) if (cell := state.cell(each)) is not None]

@@ -14,7 +14,6 @@ from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.api.resources.volume_coverage import cell_problem
 from diegod.raftbbs.core.cluster.backups import backup_policy, repository_state, stored_backups
-from diegod.raftbbs.core.formats import FORMAT_5
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -56,8 +55,7 @@ class VolumeRepositoryService:
                 message = f"cell {caller.id} has no volume of domain {request.domain}"
                 raise DomainError(Reason.PERMISSION_DENIED, message)
             stored, policy = stored_backups(state), backup_policy(state)
-            has_checks = state.cluster_format() >= FORMAT_5
-            must_exist = has_checks and _has_had_backups(state, stored, request.domain)
+            must_exist = _has_had_backups(state, stored, request.domain)
         destination, checked = stored.destination, repository_state(stored, request.domain)
         if not destination.address:
             return internal.OpenVolumeRepositoryReply()
@@ -71,7 +69,7 @@ class VolumeRepositoryService:
             keep_weekly=policy.keep_weekly,
             is_granted=not (must_exist and request.claim == OpenRequest.CREATE)
             and self._grant(repository.address, request.claim, caller.id),
-            state=checked if has_checks else None,
+            state=checked,
             is_check_due=is_check_due(checked, policy.every_s, self._wall()),
             must_exist=must_exist,
         )

@@ -4,8 +4,6 @@ import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.cluster.brain_lock import BRAIN_LOCK
-from diegod.models.definitions.features import VOLUME_MOVES
 from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.limits import DISK_MB_MAX
@@ -26,7 +24,6 @@ from diegod.raftbbs.api.resources.volume_lag import add_lag
 from diegod.raftbbs.api.resources.volume_moves import add_progress
 from diegod.raftbbs.api.resources.volume_refills import add_refill_tasks, refill_problems
 from diegod.raftbbs.api.resources.volume_repositories import add_backup_plan
-from diegod.raftbbs.core.formats import FORMAT_5, FORMAT_6
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -137,10 +134,7 @@ class VolumeService:
 
     async def move(self, request: api.MoveVolumeRequest, caller: Principal) -> api.MoveVolumeReply:
         move = c.MoveVolume(name=request.name, index=request.index, cell_id=request.cell_id)
-        if request.stop_instances and self._handle.has_format(FORMAT_5):
-            with self._handle.state() as state:
-                lock = state.lock(BRAIN_LOCK)
-            move.stop_instances = lock is not None and VOLUME_MOVES in lock.brain.features
+        move.stop_instances = request.stop_instances
         outcome = await self._handle.write(caller, request, c.Command(move_volume=move))
         return api.MoveVolumeReply(volume=outcome.volume)
 
@@ -169,9 +163,6 @@ class VolumeService:
         problems += option_problems(request.size_mb, request.replicas, request.max_loss_ms)
         if request.replicated_by:
             problems += rules.guid("replicated_by", request.replicated_by)
-            if not self._handle.has_format(FORMAT_6):
-                why = "needs cluster format 6: upgrade every BBS member first"
-                problems.append(Problem("replicated_by", why))
         if problems:
             raise invalid(problems)
         await admit_update(self._handle, request.name, request.replicas, request.size_mb)

@@ -16,7 +16,7 @@ ROWS_PER_REPLY = 2000
 
 
 def add_proxy_rows(reply: WatchServicesReply, change: Change) -> None:
-    """Add a change in the form that routers and earlier cells receive.
+    """Add a change in the form that routers receive.
 
     They receive only services with ports, and running instances.
     """

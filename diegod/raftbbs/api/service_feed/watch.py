@@ -1,48 +1,38 @@
 """RingService/WatchServices: streams all services and their instances, and then every change.
 
-There are two views. Routers and earlier cells receive what a proxy needs: all services with ports,
-and their running instances. From cluster format 4, a cell with the feature `cluster-network`
-receives what its containers may reach (`network_stream`).
+There are two views. Routers receive what a proxy needs: all services with ports, and their running
+instances. Cells receive what their containers may reach (`network_stream`).
 """
 
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Sequence
 from contextlib import aclosing
 
 from diegod.internal.v1.ring_pb2 import WatchServicesReply, WatchServicesRequest
+from diegod.models.cluster.oldest_release import is_old_feed_reader
 from diegod.models.definitions import features
 from diegod.models.errors import DomainError, Reason
 from diegod.models.settings.keys import DASHBOARD_HOST
-from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
+from diegod.raftbbs.api.internal.old_nodes import OldNodes
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
-from diegod.raftbbs.api.service_feed.network_stream import (
-    PROGRESS_S,
-    NetworkStreams,
-    snapshot_required,
-)
+from diegod.raftbbs.api.service_feed.network_stream import PROGRESS_S, NetworkStreams
 from diegod.raftbbs.api.service_feed.rows import ROWS_PER_REPLY, add_proxy_rows
-from diegod.raftbbs.api.service_feed.withheld_routes import (
-    adapt,
-    resend_for_maintenance,
-    withheld_dashboard,
-)
-from diegod.raftbbs.core.formats import FORMAT_4, is_private_by_default
+from diegod.raftbbs.api.service_feed.withheld_routes import adapt
+from diegod.raftbbs.core.formats import is_private_by_default
 from diegod.raftbbs.core.resources.settings import setting_value
 from diegod.raftbbs.feed import FeedWatcher, Interest
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role
-from diegod.v1.record_pb2 import ActualLrp, Change, Domain, RouteMaintenance
+from diegod.v1.record_pb2 import ActualLrp, Change, Domain
 
 _INTEREST = Interest(frozenset({"desired_lrp", "actual_lrp", "domain"}))
-#: Raising the format is not a change of a row, but the cells join the network right after it.
-_UNTIL_NETWORK = Interest(_INTEREST.kinds | {"network_node"})
 #: With error pages, a few hundred rows would exceed the message size that a router accepts.
 _ROUTE_BYTES_PER_REPLY = 1024 * 1024
 
 
 class ServiceWatch:
-    def __init__(self, handle: MemberHandle, earlier: EarlierRouters | None = None) -> None:
-        self._earlier = earlier
+    def __init__(self, handle: MemberHandle, old_nodes: OldNodes) -> None:
+        self._old_nodes = old_nodes
         self._handle = handle
         self._network = NetworkStreams(handle)
 
@@ -52,68 +42,35 @@ class ServiceWatch:
     async def watch(
         self, request: WatchServicesRequest, caller: Principal
     ) -> AsyncIterator[WatchServicesReply | bytes]:
+        self._old_nodes.require_supported(caller, is_old=is_old_feed_reader(request.features))
         if not 0 < request.from_revision <= self._handle.member.feed.revision:
             await self._handle.read(stale=False)
-        wants_network = caller.role is Role.CELL and features.CLUSTER_NETWORK in request.features
-        if wants_network and self._has_network():
+        if caller.role is Role.CELL and features.CLUSTER_NETWORK in request.features:
             async with aclosing(self._network.stream(request, caller.id)) as stream:
                 async for encoded in stream:
                     yield encoded
             return
-        is_router = caller.role is Role.ROUTER or (bool(request.features) and not wants_network)
-        is_earlier = is_router and features.DASHBOARD_ROUTE not in request.features
-        withheld = None if request.from_revision else ""  # None: unknown
-        async with aclosing(self._for_proxies(request, caller, wants_network)) as replies:
+        supported = frozenset(request.features)
+        async with aclosing(self._for_proxies(request.from_revision)) as replies:
             async for reply in replies:
-                if wants_network and self._has_network():
-                    raise snapshot_required()
-                if (
-                    self._earlier is not None
-                    and caller.role is Role.ROUTER
-                    and not request.features
-                ):
-                    self._earlier.notice(caller.id)
-                with self._handle.state() as state:  # raising the format changes it, too
+                with self._handle.state() as state:
+                    if not supported >= features.ROUTER_FEATURES:
+                        adapt(reply, supported, state)
                     reply.is_private_by_default = is_private_by_default(state)
                     reply.dashboard_host = setting_value(state, DASHBOARD_HOST)
-                if is_earlier and reply.dashboard_host != withheld:
-                    withheld = reply.dashboard_host
-                    reply.services.append(withheld_dashboard(withheld))
                 yield reply
 
-    def _adapted(
-        self,
-        reply: WatchServicesReply,
-        caller: Principal,
-        supported: frozenset[str],
-        maintenance: dict[str, list[RouteMaintenance]],
-    ) -> WatchServicesReply:
-        if features.ROUTE_OPTIONS not in supported and reply.maintenance:
-            with self._handle.state() as state:
-                resend_for_maintenance(reply, maintenance, state)
-        if not supported >= features.ROUTER_FEATURES and (reply.services or reply.instances):
-            with self._handle.state() as state:
-                adapt(reply, supported, state, is_cell=caller.role is Role.CELL)
-        return reply
-
-    def _has_network(self) -> bool:
-        with self._handle.state() as state:
-            return state.cluster_format() >= FORMAT_4
-
-    async def _for_proxies(
-        self, request: WatchServicesRequest, caller: Principal, wants_network: bool
-    ) -> AsyncGenerator[WatchServicesReply, None]:
-        feed, supported = self._handle.member.feed, features.router_features(request.features)
+    async def _for_proxies(self, from_revision: int) -> AsyncGenerator[WatchServicesReply, None]:
+        feed = self._handle.member.feed
         # Subscribe before reading, so that concurrent changes are queued.
-        watcher = feed.subscribe(_UNTIL_NETWORK if wants_network else _INTEREST)
-        maintenance: dict[str, list[RouteMaintenance]] = {}
+        watcher = feed.subscribe(_INTEREST)
         try:
-            position = request.from_revision
-            async for reply in self._initial_replies(request.from_revision):
+            position = from_revision
+            async for reply in self._initial_replies(from_revision):
                 position = max(position, reply.revision)
-                yield self._adapted(reply, caller, supported, maintenance)
+                yield reply
             async for reply in self._live(watcher, position):
-                yield self._adapted(reply, caller, supported, maintenance)
+                yield reply
         finally:
             feed.unsubscribe(watcher)
 
@@ -156,8 +113,7 @@ class ServiceWatch:
             elif entry.revision > position:
                 reply = _reply(entry.changes, position)
                 position = entry.revision
-                has_joined = any(each.HasField("network_node") for each in entry.changes)
-                if reply.services or reply.instances or reply.maintenance or has_joined:
+                if reply.services or reply.instances or reply.maintenance:
                     reply.revision = position
                     yield reply
 

@@ -1,4 +1,4 @@
-"""Adapts the service feed to a router of an earlier release, which ignores route options.
+"""Adapts the service feed to a router of the previous release, which ignores new route options.
 
 Such a router keeps serving a route whose options are conveniences. A route that needs its options
 is withheld. Omitting it would be unsafe: a shorter path, a wildcard or a catch-all would receive
@@ -6,31 +6,27 @@ its requests. So it forwards to an extra port that has no instances, and the rou
 503.
 """
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection
 
 from diegod.internal.v1.ring_pb2 import Service, WatchServicesReply
 from diegod.models.definitions import features
 from diegod.models.network.claims import wildcard_over
-from diegod.models.network.maintenance import entry_for
 from diegod.models.network.route_options import essential_fields, is_protected
 from diegod.raftbbs.api.service_feed.rows import add_proxy_rows
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.definition_pb2 import HttpRoute, PortMapping, Routes
-from diegod.v1.record_pb2 import ActualLrp, Change, RouteMaintenance
+from diegod.v1.record_pb2 import ActualLrp, Change
 
 #: No real port has this number.
 _WITHHELD = PortMapping(name="withheld", container_port=0)
 
 
-def adapt(
-    reply: WatchServicesReply, supported: Collection[str], state: StateView, *, is_cell: bool
-) -> None:
+def adapt(reply: WatchServicesReply, supported: Collection[str], state: StateView) -> None:
     """Change a reply, in place, for a router that has only these features."""
     is_withheld = _withheld_by(supported)
     with_extra_port: set[str] = set()
     for service in reply.services:
-        entries = _maintenance(state, service.domain, supported)
-        if _adapt_service(service, is_withheld, entries, is_cell):
+        if _adapt_service(service, is_withheld):
             with_extra_port.add(service.process_guid)
             # The router must learn in the same reply that its instances lack the extra port.
             for row in state.instances(service.process_guid):
@@ -39,10 +35,7 @@ def adapt(
         _remove_unsupported_tcp(service.routes, supported)
     for guid in {each.process_guid for each in reply.instances if each.ports} - with_extra_port:
         lrp = state.desired_lrp(guid)
-        if lrp is None:
-            continue
-        closed = _maintenance(state, lrp.domain, supported)
-        if any(is_withheld(e) or entry_for(closed, e.hostname, e.path) for e in lrp.routes.http):
+        if lrp is not None and any(map(is_withheld, lrp.routes.http)):
             with_extra_port.add(guid)
     for instance in reply.instances:
         # Without an entry for a port, a router would use the instance's only port instead.
@@ -50,57 +43,14 @@ def adapt(
             instance.ports.add(name=_WITHHELD.name, container_port=0, host_port=0)
 
 
-def withheld_dashboard(host: str) -> Service:
-    """Return a placeholder service for a router that cannot serve the dashboard.
-
-    Without `host`, the row removes the service.
-    """
-    service = Service(process_guid="diegod.dashboard")
-    if host:
-        service.virtual_address = "192.0.2.0"  # a router only checks that there is one
-        service.ports.append(_WITHHELD)
-        service.routes.http.add(hostname=host, path="/", port=0)
-    return service
-
-
-def resend_for_maintenance(
-    reply: WatchServicesReply, sent: dict[str, list[RouteMaintenance]], state: StateView
-) -> None:
-    """Add the services whose maintenance mode may have changed, so that `adapt` applies it.
-
-    `sent` has each domain's entries as of this stream's earlier replies, and is updated.
-    """
-    changed = {e.domain for e in reply.maintenance if sent.get(e.domain) != list(e.routes)}
-    sent.update({each.domain: list(each.routes) for each in reply.maintenance})
-    reply.ClearField("maintenance")
-    for _, lrp in state.tables.desired_lrps.scan(state.transaction) if changed else ():
-        if lrp.domain in changed and lrp.routes.http:
-            add_proxy_rows(reply, Change(verb=Change.CHANGED, desired_lrp=lrp))
-
-
-def _maintenance(
-    state: StateView, domain: str, supported: Collection[str]
-) -> Sequence[RouteMaintenance]:
-    row = state.domain(domain) if domain and features.ROUTE_OPTIONS not in supported else None
-    return row.maintenance if row is not None else ()
-
-
 def _withheld_by(supported: Collection[str]) -> Callable[[HttpRoute], bool]:
     return lambda route: bool(features.unsupported_fields(essential_fields(route), supported))
 
 
-def _adapt_service(
-    service: Service,
-    is_withheld: Callable[[HttpRoute], bool],
-    closed: Sequence[RouteMaintenance],
-    is_cell: bool,
-) -> bool:
+def _adapt_service(service: Service, is_withheld: Callable[[HttpRoute], bool]) -> bool:
     """Return whether a route of the service is withheld."""
     routes = service.routes.http
-    in_maintenance = [route for route in routes if entry_for(closed, route.hostname, route.path)]
-    # A cell gives the first port to its containers as the LRP's address, which must stay open.
-    closes_root = not is_cell and any(route.path == "/" for route in in_maintenance)
-    withheld = [*filter(is_withheld, routes), *in_maintenance]
+    withheld = [*filter(is_withheld, routes)]
     # The application may read //admin as /admin, so all routes that match the host name are unsafe.
     protected_hosts = {route.hostname for route in withheld if is_protected(route)}
     unsafe_hosts = protected_hosts | set(map(wildcard_over, protected_hosts))
@@ -110,7 +60,7 @@ def _adapt_service(
         )
         if is_unsafe or route in withheld:
             route.CopyFrom(HttpRoute(hostname=route.hostname, path=route.path, port=0))
-    if protected_hosts or closes_root:
+    if protected_hosts:
         service.ports.insert(0, _WITHHELD)  # automatic host names use the first port
     elif withheld:
         service.ports.append(_WITHHELD)

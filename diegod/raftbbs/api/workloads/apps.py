@@ -6,10 +6,8 @@ from typing import Any
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import limits
-from diegod.models.definitions.backend_choice import chosen_backend
-from diegod.models.definitions.field_formats import APP_SETTINGS
 from diegod.models.errors import DomainError, Problem, Reason
-from diegod.models.lifecycle.apps import APP_EXPIRY, app_key
+from diegod.models.lifecycle.apps import app_key
 from diegod.models.lifecycle.instance_counts import instance_counts
 from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import nanoseconds
@@ -29,20 +27,16 @@ from diegod.raftbbs.api.member_handle import (
     invalid,
     unhurried,
 )
-from diegod.raftbbs.api.workloads.brain_support import require_brain_features
 from diegod.raftbbs.api.workloads.lrps import latest_definition
 from diegod.raftbbs.api.workloads.schedules import fill_outcome
 from diegod.raftbbs.core.apps import records
 from diegod.raftbbs.core.apps.schedules import schedules_of
-from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.tasks.rows import shortened
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.specs.apps.live_release import release_number, runs_release
 from diegod.specs.apps.retained import (
-    has_app_settings,
-    needs_app_settings,
     record_adopted_routes,
     record_removals,
     retain_settings,
@@ -76,12 +70,12 @@ class AppService:
         key = key_fields(request.domain, request.name)
         if request.token:
             command = c.Command(renew_app_lock=c.RenewAppLock(**key, token=request.token))
-            return api.LockAppReply(app=(await self._write(caller, request, command)).app)
+            return api.LockAppReply(app=(await self._handle.write(caller, request, command)).app)
         _reject(rules.at_most_bytes("purpose", request.purpose, limits.NAME_BYTES_MAX))
         lock = c.LockApp(
             **key, purpose=request.purpose, create=request.create, request_id=request.request_id
         )
-        app = (await self._write(caller, request, c.Command(lock_app=lock))).app
+        app = (await self._handle.write(caller, request, c.Command(lock_app=lock))).app
         with self._handle.state() as state:
             return api.LockAppReply(
                 app=app,
@@ -92,7 +86,7 @@ class AppService:
 
     async def unlock(self, request: api.UnlockAppRequest, caller: Principal) -> api.UnlockAppReply:
         unlock = c.UnlockApp(**key_fields(request.domain, request.name), token=request.token)
-        outcome = await self._write(caller, request, c.Command(unlock_app=unlock))
+        outcome = await self._handle.write(caller, request, c.Command(unlock_app=unlock))
         return api.UnlockAppReply(revision=outcome.revision)
 
     async def update(self, request: api.UpdateAppRequest, caller: Principal) -> api.UpdateAppReply:
@@ -106,12 +100,8 @@ class AppService:
             remove_schedule=request.remove_schedule,
             draft_config=request.draft_config if request.HasField("draft_config") else None,
         )
-        if update.HasField("set_schedule") or update.remove_schedule:
-            self._require_app_settings()
         _reject(_update_problems(request))
-        if request.expires_in_ms:
-            require_brain_features(self._handle, {"expires_in_ms": APP_EXPIRY})
-        outcome = await self._write(caller, request, c.Command(update_app=update))
+        outcome = await self._handle.write(caller, request, c.Command(update_app=update))
         return api.UpdateAppReply(app=outcome.app)
 
     async def add_release(
@@ -130,22 +120,17 @@ class AppService:
         )
         release.config.ClearField("removed_processes")
         release.config.ClearField("adopted_routes")
-        if has_app_settings(release.config):
-            self._require_app_settings()
-        if self._handle.has_format(FORMAT_6):
-            if given.HasField("commit"):
-                release.commit.CopyFrom(given.commit)
-            if given.HasField("rollout_check"):
-                release.rollout_check.CopyFrom(given.rollout_check)
-            await self._handle.read(stale=False)
-            with self._handle.state() as state:
-                app = _existing(state, **key)
-                _inherit(state, app, release.config, replace=request.replace_settings)
-        else:
-            release.config.ClearField("manifest")  # earlier members would not redact it
+        if given.HasField("commit"):
+            release.commit.CopyFrom(given.commit)
+        if given.HasField("rollout_check"):
+            release.rollout_check.CopyFrom(given.rollout_check)
+        await self._handle.read(stale=False)
+        with self._handle.state() as state:
+            app = _existing(state, **key)
+            _inherit(state, app, release.config, replace=request.replace_settings)
         _reject([*rules.required("request_id", request.request_id), *release_problems(release)])
         add = c.AddRelease(**key, token=request.token, release=release)
-        app = (await self._write(caller, request, c.Command(add_release=add))).app
+        app = (await self._handle.write(caller, request, c.Command(add_release=add))).app
         with self._handle.state() as state:
             added = records.added_by(records.releases_of(state, app), str(caller), release)
         if added is None:  # the app was removed after the write
@@ -161,18 +146,18 @@ class AppService:
             number=request.number,
             failure_reason=shortened(request.failure_reason),
         )
-        outcome = await self._write(caller, request, c.Command(finish_release=finish))
+        outcome = await self._handle.write(caller, request, c.Command(finish_release=finish))
         return api.FinishReleaseReply(app=outcome.app)
 
     async def remove(self, request: api.RemoveAppRequest, caller: Principal) -> api.RemoveAppReply:
         """Remove an app. The brain completes the removal if this call is interrupted."""
         key = key_fields(request.domain, request.name)
         command = c.Command(remove_app=c.RemoveApp(**key, force=request.force))
-        outcome = await self._write(caller, request, command)
+        outcome = await self._handle.write(caller, request, command)
         while outcome.app.removing:
             command = c.Command(continue_app_removal=c.ContinueAppRemoval(**key))
             try:
-                outcome = await self._write(caller, request, command)
+                outcome = await self._handle.write(caller, request, command)
             except DomainError as error:
                 if error.reason is not Reason.RESOURCE_NOT_FOUND:
                     # The first step was applied, so the caller must not assume that nothing was.
@@ -231,34 +216,12 @@ class AppService:
                 reply.releases.append(release)
         return reply
 
-    def _require_app_settings(self) -> None:
-        if not self._handle.has_format(FORMAT_6):
-            raise DomainError(Reason.INVALID_REQUEST, str(APP_SETTINGS))
-
-    async def _write(self, caller: Principal, request: Any, command: c.Command) -> c.Outcome:
-        if not self._handle.has_format(FORMAT_4):
-            why = "apps need cluster format 4: upgrade every BBS member first"
-            raise DomainError(Reason.UNIMPLEMENTED, why)
-        return await self._handle.write(caller, request, command)
-
 
 def _inherit(state: StateView, app: App, config: api.AppConfig, *, replace: bool) -> None:
-    """Add the fields that the app retains. A client of an earlier release knows none of them."""
+    """Add the fields that the app retains."""
     if (current := records.release_of(state, app, app.current_release)) is None:
         return
-    if (backend := chosen_backend(current.config.backend)) and not config.backend:
-        raise DomainError(
-            Reason.RESOURCE_CONFLICT,
-            f"this client would deploy {app.name} without its backend, {backend}. Upgrade the "
-            "client to diegod 0.6 or newer",
-        )
     if not replace:
-        if needs_app_settings(config, current.config):
-            raise DomainError(
-                Reason.RESOURCE_CONFLICT,
-                f"this client would deploy a process type or a route of {app.name} without its "
-                "volumes or its protection. Upgrade the client to diegod 0.5 or newer",
-            )
         retain_settings(config, current.config)
     lrps = (each for each in records.lrps_of(state, app) if not each.removing)
     definitions = {name_of(each): latest_definition(state, each) for each in lrps}

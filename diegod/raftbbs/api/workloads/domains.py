@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.cluster import domain_freshness
 from diegod.models.cluster.quotas import effective_quota, use_of
-from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.errors import Problem
 from diegod.models.limits import DOMAIN_TTL_S_MAX, PRIORITY_MAX, QUOTA_MEMORY_MB_MAX
 from diegod.models.network.allow_rules import changed_access
 from diegod.models.network.claims import ANY_HOST
@@ -24,7 +24,6 @@ from diegod.raftbbs.api.git.preview_domains import preview_quotas_mb
 from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
 from diegod.raftbbs.api.workloads.paused_repairs import kept_while_stale
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_6
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
@@ -51,7 +50,7 @@ class DomainService:
     async def upsert(
         self, request: api.UpsertDomainRequest, caller: Principal
     ) -> api.UpsertDomainReply:
-        if problems := [*_problems(request), *self._too_new(request)]:
+        if problems := [*_problems(request)]:
             raise invalid(problems)
         self._require_admin_for_bounds(request, caller)
         upsert = c.UpsertDomain(
@@ -63,7 +62,6 @@ class DomainService:
             jobs=request.jobs,
         )
         if request.HasField("egress"):
-            self._handle.defer_until_format(FORMAT_3)  # otherwise the rules are not stored
             upsert.egress.CopyFrom(request.egress)
         if request.HasField("quota"):
             upsert.quota.CopyFrom(request.quota)
@@ -88,24 +86,6 @@ class DomainService:
             if request.add_hostnames or request.remove_hostnames:
                 require_admin(state, caller, f"change the host names of domain {request.domain}")
 
-    def _too_new(self, request: api.UpsertDomainRequest) -> list[Problem]:
-        """Report the fields that need a later cluster format.
-
-        Members of an earlier release would mark the domain fresh and drop the quota.
-        """
-        sets_quota = request.HasField("quota") or request.keep_freshness
-        if sets_quota and not self._handle.has_format(FORMAT_3):
-            return [Problem("quota", "needs cluster format 3: upgrade every BBS member first")]
-        used = {
-            "hostnames": bool(request.add_hostnames or request.remove_hostnames),
-            "jobs": bool(request.jobs),
-            "quota.max_priority": request.quota.HasField("max_priority"),
-        }
-        if not any(used.values()) or self._handle.has_format(FORMAT_4):
-            return []
-        why = "needs cluster format 4: upgrade every BBS member first"
-        return [Problem(field, why) for field, is_used in used.items() if is_used]
-
     async def set_access(
         self, request: api.SetDomainAccessRequest, caller: Principal
     ) -> api.SetDomainAccessReply:
@@ -115,16 +95,6 @@ class DomainService:
         """
         if problems := _access_problems(request):
             raise invalid(problems)
-        if not self._handle.has_format(FORMAT_4):
-            raise DomainError(
-                Reason.INVALID_STATE_TRANSITION,
-                "domain isolation needs cluster format 4: upgrade every BBS member first",
-            )
-        if request.change.confined and not self._handle.has_format(FORMAT_6):
-            raise DomainError(
-                Reason.INVALID_STATE_TRANSITION,
-                "a confined domain needs cluster format 6: upgrade every BBS member first",
-            )
         await self._handle.read(stale=False)
         with self._handle.state() as state:
             row = state.domain(request.domain) or Domain(domain=request.domain)

@@ -5,7 +5,6 @@ from functools import partial
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import limits
-from diegod.models.definitions.field_formats import CERTIFIED_REDIRECTS
 from diegod.models.definitions.in_place import changed_in_place
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.lifecycle.dependencies import latest_instances
@@ -18,7 +17,7 @@ from diegod.models.network.route_options import (
     keep_redirects,
     redirect_new_routes,
 )
-from diegod.models.network.routes import claims
+from diegod.models.network.routes import claims, new_route_problems
 from diegod.models.validation import admission
 from diegod.models.validation.defaults import value_of
 from diegod.models.validation.field_rules import at_most_bytes
@@ -34,12 +33,10 @@ from diegod.raftbbs.api.member_handle import (
     unhurried,
 )
 from diegod.raftbbs.api.resources.images import ImageNames
-from diegod.raftbbs.api.workloads.brain_support import check_brain_support
 from diegod.raftbbs.api.workloads.instance_queries import candidate_instances
 from diegod.raftbbs.api.workloads.naming import check_support, desire_by_name
 from diegod.raftbbs.api.workloads.restrictions import restrict
-from diegod.raftbbs.api.workloads.route_admission import route_change_problems, traffic_problems
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_5
+from diegod.raftbbs.api.workloads.route_admission import traffic_problems
 from diegod.raftbbs.core.lrps.versions import history
 from diegod.raftbbs.core.resources.scoped_names import lrp_in
 from diegod.raftbbs.store.state import StateView
@@ -89,7 +86,6 @@ class LrpService:
         self._admit_routes(request, before)
         request.definition.name = request.definition.name or before.name
         check_support(self._handle, request.definition)
-        check_brain_support(self._handle, request.definition, before)
         await self._images.pin([request.definition], [self._waiting_image(before), before.rootfs])
         is_same = bool(stored) and is_same_document(before, request.definition)
         in_place = None if is_same else changed_in_place(before, request.definition)
@@ -107,8 +103,7 @@ class LrpService:
         )
         # A client that names a revision, or has locked the app, knows the current routes.
         is_informed = request.expected_revision or request.app_lock_token
-        desire.keeps_moved_routes = not is_informed and self._handle.has_format(FORMAT_5)
-        self._fit_to_format(desire)
+        desire.keeps_moved_routes = not is_informed
         command = c.Command(desire_lrp=desire)
         outcome = await self._handle.write(caller, request, command, digest)
         reply = api.DesireLrpReply(already_there=outcome.unchanged)
@@ -117,29 +112,6 @@ class LrpService:
         with self._handle.state() as state:
             row.definition.CopyFrom(latest_definition(state, row))
         return reply
-
-    def _fit_to_format(self, desire: c.DesireLrp) -> None:
-        """Clear or reject the fields that the cluster format does not support.
-
-        A member of an earlier release would replace instances without regard to volumes, does not
-        use the ports, and cannot update in place.
-        """
-        row = desire.desired_lrp
-        if row.needs.volumes or row.HasField("routes"):  # ports get their address later
-            self._handle.defer_until_format(FORMAT_3)
-        if row.needs.writes_host_path and not self._handle.has_format(FORMAT_4):
-            row.needs.writes_host_path = False  # earlier members would disagree on when to stop
-        with self._handle.state() as state:
-            if state.cluster_format() >= FORMAT_3:
-                return
-        row.ClearField("ports")
-        desire.ClearField("in_place_of")
-        for what, is_asked in (("volumes", row.needs.volumes), ("routes", row.HasField("routes"))):
-            if is_asked:
-                raise DomainError(
-                    Reason.INVALID_REQUEST,
-                    f"{what} need cluster format 3: upgrade every BBS member first",
-                )
 
     async def scale(self, request: api.ScaleLrpRequest, caller: Principal) -> api.ScaleLrpReply:
         if request.instances > limits.INSTANCES_MAX:
@@ -277,16 +249,14 @@ class LrpService:
         with self._handle.state() as state:
             row = state.desired_lrp(present.process_guid) if present.process_guid else None
             before = latest_definition(state, row) if row and not row.removing else LrpDefinition()
-            problems = [*route_change_problems(state, routes, before.routes)]
-            if state.cluster_format() >= FORMAT_5:
-                problems += traffic_problems(state, request.definition, before)
+            problems = [*new_route_problems("routes", routes, before.routes)]
+            problems += traffic_problems(state, request.definition, before)
             if problems:
                 raise invalid(problems)
             if not request.replace_route_options:
                 keep_options(routes, before.routes)
             keep_redirects(routes, before.routes)
-            if state.cluster_format() >= CERTIFIED_REDIRECTS.cluster_format:
-                redirect_new_routes(routes, before.routes)
+            redirect_new_routes(routes, before.routes)
             check_preview_access(state, request.definition)
 
     def _check_lrp_limit(self) -> None:

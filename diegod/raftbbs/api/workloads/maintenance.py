@@ -4,13 +4,12 @@ from collections.abc import Iterator
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import limits
-from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.errors import Problem
 from diegod.models.network.host_names import hostname_problems
 from diegod.models.network.route_option_rules import network_problem
 from diegod.models.validation import field_rules as rules
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.v1 import domain_pb2 as api
@@ -30,11 +29,6 @@ class MaintenanceService:
     ) -> api.SetMaintenanceReply:
         if problems := list(_problems(request)):
             raise invalid(problems)
-        if not self._handle.has_format(FORMAT_4):
-            raise DomainError(
-                Reason.INVALID_STATE_TRANSITION,
-                "maintenance mode needs cluster format 4: upgrade every BBS member first",
-            )
         command = c.SetMaintenance(
             domain=request.domain or DEFAULT_DOMAIN,
             hostname=request.hostname.lower(),

@@ -10,12 +10,10 @@ from typing import TypeVar
 from diegod.models.definitions import features
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network import claims
-from diegod.models.network.name_support import cell_obstacle, format_obstacle
 from diegod.models.network.workload_names import distinct_name, guid_of, name_of, set_identity
 from diegod.models.validation import field_rules
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.api.member_handle import MemberHandle
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.resources.scoped_names import generated_guids, lrp_in, task_in
 from diegod.raftbbs.core.tasks.array_names import reserving_array
 from diegod.raftbbs.store.state import StateView
@@ -76,20 +74,29 @@ async def desire_by_name(
 
 
 def check_support(handle: MemberHandle, definition: _Definition) -> None:
-    """Raise INVALID_REQUEST if a node of an earlier release would misapply the workload's names.
+    """Raise INVALID_REQUEST if a cell would misapply the workload's names.
 
-    An existing workload may keep its name and its networks when an old cell joins.
+    An existing workload may keep its name and its networks when such a cell joins.
     """
     if features.SCOPED_NAMES not in features.used_by(definition):
         return
-    handle.defer_until_format(FORMAT_4)
     with handle.state() as state:
-        why = format_obstacle(state.cluster_format())
-        fields = "name, aliases, hostname, extra_hosts and networks"
-        if not why and _needs_every_cell(definition, _row(state, definition, guid_of(definition))):
-            why, fields = cell_obstacle(state.scan(Cell)), "name and networks"
+        present = _row(state, definition, guid_of(definition))
+        why = _needs_every_cell(definition, present) and _cell_obstacle(state)
     if why:
-        raise DomainError(Reason.INVALID_REQUEST, f"{fields} are not available yet, because {why}")
+        message = f"name and networks are not available, because {why}"
+        raise DomainError(Reason.INVALID_REQUEST, message)
+
+
+def _cell_obstacle(state: StateView) -> str:
+    """Name a cell that would resolve names cluster-wide and ignore `networks`, or return ""."""
+    for cell in state.scan(Cell):
+        if features.SCOPED_NAMES not in cell.features:
+            return (
+                f"cell {cell.cell_id} lacks {features.SCOPED_NAMES}: use only backends that join "
+                "the cluster network on it, or remove it"
+            )
+    return ""
 
 
 def _needs_every_cell(definition: _Definition, present: DesiredLrp | Task | None) -> bool:
@@ -111,16 +118,14 @@ def _identity(
         holder = _row(state, definition, name)
         if holder is None and not _differs_only_in_case(state, definition, domain, name):
             return name, ""
-        handle.defer_until_format(FORMAT_4)
-        why = format_obstacle(state.cluster_format()) or cell_obstacle(state.scan(Cell))
-        if not why:
+        if not (why := _cell_obstacle(state)):
             guids = generated_guids(domain, name)
             return next(guid for guid in guids if not _row(state, definition, guid)), name
     if holder is None:
         return name, ""
     raise DomainError(
         Reason.INVALID_REQUEST,
-        f"{name} is in domain {holder.domain}, and two domains cannot use the same name yet, "
+        f"{name} is in domain {holder.domain}, and two domains cannot use the same name, "
         f"because {why}",
     )
 

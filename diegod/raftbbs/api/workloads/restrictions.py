@@ -2,8 +2,7 @@
 
 The restriction is recorded in the row, and the brain, `apply` and the cell enforce it
 (`models.definitions.host_access`). A workload that no cell would accept is rejected here, and the
-error names the setting that allows it. No restriction applies before cluster format 4, or in a
-cluster without users.
+error names the setting that allows it. No restriction applies in a cluster without users.
 """
 
 from collections.abc import Iterator

@@ -15,9 +15,7 @@ from diegod.raftbbs.api.member_handle import MemberHandle, invalid, request_dige
 from diegod.raftbbs.api.resources.images import ImageNames
 from diegod.raftbbs.api.resources.secret_references import unresolved
 from diegod.raftbbs.api.workloads.app_tasks import fill_app_schedule
-from diegod.raftbbs.api.workloads.brain_support import check_placement_support
 from diegod.raftbbs.api.workloads.restrictions import restrict
-from diegod.raftbbs.core.formats import FORMAT_3
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
@@ -48,17 +46,10 @@ class TaskScheduleService:
     ) -> api.DesireScheduleReply:
         digest = request_digest(request)
         await self._handle.admit(request.definition)
-        if request.definition.steps and not self._handle.has_format(FORMAT_3):
-            # Reject it before it is proposed, because members of an earlier release would store it.
-            raise invalid(
-                [Problem("steps", "need cluster format 3: upgrade every BBS member first")]
-            )
         with self._handle.state() as state:
             stored = _tasks(_definition(state, request.definition.name))
         rootfs = [each.rootfs for each in stored]
         await self._images.pin(_tasks(request.definition), rootfs, request.definition.domain)
-        for task in _tasks(request.definition):
-            check_placement_support(self._handle, task)
         admission.fill_defaults(request.definition)
         row = admission.schedule_row(request.definition)
         with self._handle.state() as state:

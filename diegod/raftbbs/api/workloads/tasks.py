@@ -5,7 +5,6 @@ from collections.abc import AsyncIterator, MutableSequence, Sequence
 from functools import partial
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.arrays.elements import TASK_ARRAYS
 from diegod.models.arrays.outcomes import add_index_lists, update_counts
 from diegod.models.definitions.image_reference import needs_resolving
 from diegod.models.errors import DomainError
@@ -17,11 +16,6 @@ from diegod.raftbbs.api.member_handle import (
     unhurried,
 )
 from diegod.raftbbs.api.resources.images import ImageNames
-from diegod.raftbbs.api.workloads.app_tasks import inherit_backend
-from diegod.raftbbs.api.workloads.brain_support import (
-    check_placement_support,
-    require_brain_features,
-)
 from diegod.raftbbs.api.workloads.bulk import Answer, Write, in_bulk
 from diegod.raftbbs.api.workloads.lock_admission import admit_in_stream
 from diegod.raftbbs.api.workloads.naming import check_support, desire_by_name, with_guid
@@ -178,15 +172,9 @@ class TaskService:
     async def _desired(self, definition: TaskDefinition, caller: Principal) -> c.Command:
         """Build the command that stores a task's row and its encoded definition."""
         await self._handle.admit(definition)
-        if definition.HasField("array"):
-            require_brain_features(self._handle, {"array": TASK_ARRAYS})
         is_build = definition.HasField("output_image")
         if needs_resolving(definition.rootfs) or is_build:
             await self._images.pin([definition], self._images_of(definition.task_guid))
-        if definition.app and not (definition.container.backend or is_build):
-            with self._handle.state() as state:
-                inherit_backend(state, definition)
-        check_placement_support(self._handle, definition)
         admission.fill_defaults(definition)
         # Built in place, because protobuf copies a message that is passed by keyword.
         command = c.Command()

@@ -38,7 +38,7 @@ PROGRESS_S = 2.0
 _REPLY_BYTES = 1024 * 1024
 _HELD_CHANGES = 100
 _KEYED = frozenset({"desired_lrp", "actual_lrp", "task"})
-#: Clients of earlier releases, which do not know these kinds, also watch without naming a kind.
+#: The public API promises these to a watch that names no kind.
 _DEFAULT_KINDS = frozenset(KINDS) - {"network_node", "setting", "app"}
 _ENDED = (Task.COMPLETED, Task.RESOLVING)
 
@@ -225,7 +225,7 @@ def _watch_filter(request: WatchRequest, caller: Principal) -> Interest:
         raise DomainError(Reason.PERMISSION_DENIED, f"{caller} may watch only its own workloads")
     kinds = frozenset(request.kinds) or _DEFAULT_KINDS
     if caller.role is Role.BRAIN and not request.kinds:
-        kinds |= {"setting", "app"}  # a brain cannot name them, because older members reject them
+        kinds |= {"setting", "app"}
     return Interest(kinds, request.domain, request.cell_id, request.guid)
 
 

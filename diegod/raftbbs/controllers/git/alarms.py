@@ -5,7 +5,8 @@ from collections.abc import Iterator
 from diegod.models.cluster.alarms import DEPLOYMENT_KIND
 from diegod.models.git.branches import last_attempt
 from diegod.models.lifecycle.apps import app_key
-from diegod.raftbbs.api.git.credentials import access_obstacle, preview_obstacle
+from diegod.raftbbs.api.git.credentials import preview_obstacle
+from diegod.raftbbs.api.git.obstacles import deployment_obstacle
 from diegod.raftbbs.api.git.polls import PollStatus
 from diegod.raftbbs.api.git.preview_protection import protection_updates
 from diegod.raftbbs.core.apps import records
@@ -44,7 +45,7 @@ def _problems(
         yield f"{lrp.process_guid} routes", f"the preview {lrp.app} lacks its protection. {fix}"
     if not connection.remote.url:
         return
-    if why := access_obstacle(state, connection) or preview_obstacle(state, connection):
+    if why := deployment_obstacle(state, connection) or preview_obstacle(state, connection):
         yield "access", f"new commits are not deployed: {why}"
     elif poll.error and now > poll.failing_since + _ALARM_AFTER_S:
         yield "repository", f"cannot read its repository: {poll.error}"

@@ -10,7 +10,7 @@ from diegod.internal.v1.command_pb2 import Command
 from diegod.models.errors import DomainError, Reason
 from diegod.models.git.branches import all_branches, running_deployment
 from diegod.raftbbs.api.git.connections import GitConnections
-from diegod.raftbbs.api.git.credentials import access_obstacle
+from diegod.raftbbs.api.git.obstacles import deployment_obstacle
 from diegod.raftbbs.api.git.preview_protection import protection_updates
 from diegod.raftbbs.api.member_handle import unhurried
 from diegod.raftbbs.controllers.git import steps
@@ -90,7 +90,7 @@ class GitFollower:
                 await self._protect_previews(each)
             with self._handle.state() as state:
                 alarms += git_alarms(state, each, self.polling.status(each), self._clock.wall())
-                if each.remote.url and not access_obstacle(state, each):
+                if each.remote.url and not deployment_obstacle(state, each):
                     polled.setdefault(each.domain, []).append(each)
             try:
                 await self.advance(each, api)

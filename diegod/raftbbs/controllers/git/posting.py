@@ -64,7 +64,7 @@ class StatusPosting:
         try:
             if results := (await self._polling.exchange(domain, GitPolls(posts=posts))).posts:
                 return results
-            why = "its image is too old. Run diegod app connect"
+            why = "its output is incomplete"
         except DomainError as error:
             why = error.message
         return [GitPost(error=f"the LRP {POLLER} cannot post: {why}")]

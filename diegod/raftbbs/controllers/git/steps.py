@@ -10,8 +10,9 @@ from diegod.models.hints.printable import one_line
 from diegod.models.network.route_options import is_protected, same_route
 from diegod.models.validation import admission
 from diegod.raftbbs.api.git.app_limits import AppLimits
-from diegod.raftbbs.api.git.credentials import GitScope, access_obstacle, preview_obstacle
+from diegod.raftbbs.api.git.credentials import GitScope, preview_obstacle
 from diegod.raftbbs.api.git.jobs import usable_config
+from diegod.raftbbs.api.git.obstacles import deployment_obstacle
 from diegod.raftbbs.api.git.preview_records import owned_record
 from diegod.raftbbs.api.workloads.lrps import latest_definition
 from diegod.raftbbs.core.apps import records
@@ -103,7 +104,9 @@ def _next_branch(state: StateView, connection: GitConnection) -> GitBranch | Non
     branch = own if is_due else branches.next_preview(connection)
     if branch is None or connection.epoch != epoch_of(state.counters().revision):
         return None
-    if access_obstacle(state, connection) or (not is_due and preview_obstacle(state, connection)):
+    if deployment_obstacle(state, connection) or (
+        not is_due and preview_obstacle(state, connection)
+    ):
         return None
     running = [
         branches.is_preview(other, each)

@@ -315,9 +315,7 @@ class FeaturesFilter(_YesOrNo):
         return f"too old ({cells.cell_ids[row]} {self.explain_one(cells, row, work)})"
 
     def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
-        return features.missing_features_reason(
-            features.cell_features(cells.records[row]), work.features
-        )
+        return features.missing_features_reason(cells.records[row].features, work.features)
 
 
 class HostAccessFilter(_YesOrNo):

@@ -38,7 +38,7 @@ def test_a_not_yet_healthy_instance_reports_its_address_until_the_bbs_replies() 
     assert play.feed(REFUSED) == []
 
 
-def test_an_earlier_bbs_that_rejects_the_report_does_not_stop_the_instance() -> None:
+def test_a_rejected_report_does_not_stop_the_instance() -> None:
     play = Play()
     play.lrp_started(TCP)
     assert play.refuse(Reason.INVALID_REQUEST) == []

@@ -102,18 +102,6 @@ def test_an_unhealthy_instance_is_reported_and_keeps_running() -> None:
     assert play.commands[-1].start_instance.unhealthy_reason == ""
 
 
-def test_an_unhealthy_instance_crashes_if_an_older_bbs_ignores_the_report() -> None:
-    play = unhealthy()
-    older = instance("RUNNING", revision=11, checks=(TCP,))
-    assert play.answer(Outcome(actual_lrp=older)) == [
-        "Submit start_instance",
-        f"Record ending {L}",
-    ]
-    play.feed(e.Recorded(L, Phase.ENDING))
-    play.feed(e.Destroyed(L))
-    assert play.commands[-1].crash_instance.crash_reason == "became unhealthy: no answer"
-
-
 def test_an_exit_is_a_crash_whatever_its_status() -> None:
     play = Play()
     play.lrp_running()

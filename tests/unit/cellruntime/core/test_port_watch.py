@@ -60,15 +60,6 @@ def test_no_port_is_closed_if_the_sockets_cannot_be_read() -> None:
     assert not play.commands[-1].start_instance.HasField("listening")
 
 
-def test_a_report_that_a_cluster_at_format_3_ignores_is_repeated_slowly() -> None:
-    play = started()
-    read(play, TcpListener(8080))
-    assert play.answer(Outcome(actual_lrp=instance("RUNNING", revision=11))) == []
-    assert play.wait(29) == []
-    assert play.wait(1) == [REPORT]
-    assert store(play, 12) == OPEN
-
-
 def test_a_health_check_replaces_the_port_watch() -> None:
     play = Play(reads_sockets=True)
     assert READ not in play.lrp_started(TCP)

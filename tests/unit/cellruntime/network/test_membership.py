@@ -30,13 +30,13 @@ class Backend:
 
 
 class Bbs:
-    def __init__(self, is_old=False):
-        self.is_old, self.reported = is_old, asyncio.Queue()
+    def __init__(self):
+        self.reported = asyncio.Queue()
 
     async def join_network(self, node):
         self.reported.put_nowait((node.subnets[0].subnet, node.subnets[0].in_use))
         node.subnets[0].allotted = ALLOTTED
-        return None if self.is_old else node
+        return node
 
 
 @asynccontextmanager
@@ -92,16 +92,6 @@ async def test_a_cell_joins_again_only_if_the_bbs_lists_another_node():
         ]
         await membership.check(NetworkNode(cell_id="cell-1", host="restored"))
         assert await bbs.reported.get() == (ALLOTTED, False)
-
-
-async def test_a_request_to_an_old_bbs_is_retried_and_blocks_no_container():
-    bbs, backend = Bbs(is_old=True), Backend(is_in_use=False)
-    async with joined(bbs, backend) as membership:
-        async with membership.preparing():
-            assert backend.subnet == OLD
-        bbs.is_old = False
-        while await bbs.reported.get() != (ALLOTTED, False):
-            pass
 
 
 @pytest.mark.parametrize(("containers", "length"), [(1, 23), (250, 23), (255, 22), (10**6, 16)])

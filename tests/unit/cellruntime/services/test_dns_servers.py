@@ -260,27 +260,15 @@ async def test_an_address_that_is_in_use_is_skipped(
         dns_servers.remove(directory / "twin")
 
 
-async def test_the_previous_release_answers_until_the_handover(
-    directory: Path, upstream: Upstream, monkeypatch: pytest.MonkeyPatch
+async def test_the_gateway_of_another_backend_answers_like_the_shared_server(
+    directory: Path, upstream: Upstream
 ) -> None:
-    joined, plugin = unique_address(directory, "joined"), unique_address(directory, "plugin")
-    (directory / "dnsmasq.conf").write_text(
-        f"listen-address={joined},{plugin}\nbind-interfaces\nport={DNS_PORT}\npid-file\n"
-        "log-facility=/dev/null\nno-resolv\nno-hosts\nhost-record=db.shop.internal,240.9.0.0\n"
-    )
-    background.begin([dnsmasq.find(), "-C", str(directory / "dnsmasq.conf")])
-    monkeypatch.setattr(dns_servers, "HANDOVER_S", 0)
+    plugin = unique_address(directory, "plugin")
     servers = DnsServers(directory, str(directory), [upstream.address], [plugin])
     await servers.open()
-    await servers.keep_running()
     await servers.update(directory_of(service("db", "shop", 1)), [])
-    assert lookup(joined, "db.shop.internal") == lookup(plugin, "db.shop.internal") == "240.9.0.0"
-
-    await servers.keep_running()
     assert lookup(plugin, "db.shop.internal") == "240.1.0.0"
     assert lookup(plugin, "example.com") == OUTSIDE["example.com"]
-    with pytest.raises(ConnectionRefusedError):
-        lookup(joined, "db.shop.internal")
 
 
 async def test_unanswered_queries_of_one_client_do_not_affect_others(

@@ -1,7 +1,7 @@
 """The features that a workload uses, and the route fields that an older router would ignore."""
 
+import gzip
 import re
-import zipfile
 from pathlib import Path
 
 import pytest
@@ -143,17 +143,15 @@ def test_used_by_lists_the_features_that_a_definition_needs(definition, used):
 def test_route_fields_that_a_router_would_ignore_are_listed():
     fields = ["port", "proxy_protocol", "sticky"]
     assert features.unsupported_fields(fields, features.ROUTER_FEATURES) == []
-    assert features.unsupported_fields(fields, features.router_features([])) == ["sticky"]
-    assert features.unsupported_fields(fields, features.router_features(["other"])) == fields[1:]
+    assert features.unsupported_fields(fields, ["proxy-protocol"]) == ["sticky"]
+    assert features.unsupported_fields(fields, []) == fields[1:]
 
 
 def test_each_new_definition_field_has_a_feature_or_is_listed_as_exempt():
     """Add each new field to one of the tables above. If the field needs a feature, also add it to
     `models.definitions.features`.
     """
-    [wheel] = (RELEASES / "format-3").glob("*.whl")
-    with zipfile.ZipFile(wheel) as files:
-        released = files.read("diegod/v1/definition.proto").decode()
+    released = gzip.decompress((RELEASES / "format-3/definition.proto.gz").read_bytes()).decode()
     bodies = dict(re.findall(r"^message (\w+) \{(.*?)^\}", released, re.DOTALL | re.MULTILINE))
     new = {
         f"{name}.{field.name}"

@@ -24,7 +24,6 @@ class Bbs:
     [
         (ReadLoginReply(user="ann", password="hush"), Login("ann", "hush")),
         (ReadLoginReply(), None),
-        (DomainError(Reason.UNIMPLEMENTED, "of an earlier release"), None),
     ],
 )
 async def test_the_current_login_is_fetched_from_the_bbs(answer, login):

@@ -1,13 +1,12 @@
 """Basic authentication and maintenance mode, from a real BBS member to a route table."""
 
 import asyncio
-from contextlib import aclosing
 from pathlib import Path
 
 from diegod.contracts.routes import MaintenanceMode
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1 import ring_pb2 as ring
-from diegod.models.definitions.features import ROUTER_FEATURES
+from diegod.models.definitions.features import DASHBOARD_ROUTE, ROUTER_FEATURES
 from diegod.models.errors import Reason
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.models.validation.secret_rules import CERTIFICATES
@@ -93,7 +92,7 @@ async def test_maintenance_reaches_routers_and_only_closes_its_domain(tmp_path: 
 
     def watch(directory: ServiceDirectory):
         request = ring.WatchServicesRequest(
-            from_revision=directory.revision, features=ROUTER_FEATURES
+            from_revision=directory.revision, features=[*ROUTER_FEATURES, DASHBOARD_ROUTE]
         )
         return teams.handlers[f"{_RING}/WatchServices"](request, ROUTER)
 
@@ -130,43 +129,3 @@ async def test_maintenance_reaches_routers_and_only_closes_its_domain(tmp_path: 
             await stream.aclose()
         audit = (await teams.call(ADMIN, "AuditService/List", user=SHOP.id)).entries
         assert [e.cause for e in audit] == [f"maintenance {e} for a.test" for e in ("on", "off")]
-
-
-async def test_a_router_of_an_earlier_release_closes_a_route_in_maintenance(tmp_path: Path) -> None:
-    async def ports() -> dict[str, int]:
-        while not directory.take(await anext(stream)):
-            pass
-        table = RouteTables(str, "localhost").table(directory)
-        return {each.hostname: each.to.port for each in table.http}
-
-    async with two_teams(tmp_path / "m1") as teams, asyncio.timeout(30):
-        await teams.lrp(SHOP, service("web", "shop", "a.test", "b.test"))
-        directory, watch = ServiceDirectory(), teams.handlers[f"{_RING}/WatchServices"]
-        async with aclosing(watch(ring.WatchServicesRequest(), ROUTER)) as stream:
-            before = await ports()
-            assert set(before.values()) == {80}
-            for enabled in (True, False):
-                given = {"domain": "shop", "hostname": "a.test", "enabled": enabled}
-                await teams.call(SHOP, "DomainService/SetMaintenance", **given)
-                withheld = dict.fromkeys(before, 0) | {"b.test": 80}
-                assert await ports() == (withheld if enabled else before)
-
-
-async def test_maintenance_does_not_change_the_first_port_for_an_earlier_cell(
-    tmp_path: Path,
-) -> None:
-    async def ports(caller: Principal) -> list[int]:
-        stream = teams.handlers[f"{_RING}/WatchServices"](ring.WatchServicesRequest(), caller)
-        try:
-            found = (await anext(stream)).services[-1]
-        finally:
-            await stream.aclose()
-        assert [each.port for each in found.routes.http] == [0]
-        return [each.container_port for each in found.ports]
-
-    async with two_teams(tmp_path / "m1") as teams, asyncio.timeout(30):
-        await teams.lrp(ADMIN, service("web", "shop", "a.test"))
-        given = {"domain": "shop", "hostname": "a.test", "enabled": True}
-        await teams.call(SHOP, "DomainService/SetMaintenance", **given)
-        assert (await ports(ROUTER))[0] == 0
-        assert (await ports(C1))[0] == 80

@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from diegod.models.definitions.features import CELL_FEATURES, SCOPED_NAMES
 from diegod.models.errors import Reason
 from diegod.raftbbs.store.verification import verify
 from diegod.v1.lrp_pb2 import ControlLrpRequest
@@ -111,10 +112,10 @@ async def test_the_host_name_of_a_name_belongs_to_its_domain(teams):
         assert error.reason is Reason.PERMISSION_DENIED
 
 
-async def test_an_old_cell_prevents_new_names_and_networks_but_not_updates(teams):
+async def test_a_cell_without_scoped_names_prevents_new_names_and_networks_but_not_updates(teams):
     await by_name(teams, BLOG, service("db", "blog"))
     await by_name(teams, SHOP, service("db", "shop", networks=["back"]))
-    await teams.register(features=[], os="linux")
+    await teams.register(features=CELL_FEATURES - {SCOPED_NAMES})
     for definition in (
         service("db", "third"),
         service("a", "third", name="b"),
@@ -122,7 +123,7 @@ async def test_an_old_cell_prevents_new_names_and_networks_but_not_updates(teams
     ):
         error = await refused(by_name(teams, ADMIN, definition))
         assert error.reason is Reason.INVALID_REQUEST
-        assert re.search(r"cell \S+ runs a version of diegod without scoped-names", error.message)
+        assert re.search(r"cell \S+ lacks scoped-names", error.message)
     changed = service("db", "shop", networks=["back"], memory_mb=99)
     assert (await by_name(teams, SHOP, changed)).version == 2
     assert (await by_name(teams, BLOG, service("web", "blog", aliases=["www"]))).aliases == ["www"]

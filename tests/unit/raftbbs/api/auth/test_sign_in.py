@@ -187,26 +187,12 @@ async def test_no_route_can_have_the_host_name_even_after_a_rollback(teams):
     assert (rolled_back.version, len(rolled_back.routes.http)) == (3, 0)
 
 
-@pytest.mark.parametrize(
-    "ingress",
-    [{"earlier_router_ids": ["old"]}, {"routers": [{"node_id": "old", "is_reporting": True}]}],
-)
-async def test_a_router_of_an_earlier_release_prevents_serving(teams, ingress):
-    async def get_ingress(request, caller):
-        return GetIngressReply(**ingress)
-
-    error = await refused(
-        require_servable(teams.bbs.handle, get_ingress, ADMIN, "dashboard.host", HOST)
-    )
-    assert "router old runs an earlier release" in error.message
-
-
 async def test_the_automatic_host_name_of_an_lrp_is_rejected(teams):
     async def get_ingress(request, caller):
         return GetIngressReply(routers=[{"node_id": "r", "domain": "apps.test"}])
 
     await teams.lrp(SHOP, service("web", "shop"))
-    arguments = (teams.bbs.handle, get_ingress, ADMIN, "dashboard.host")
+    arguments = (teams.bbs.handle, get_ingress, ADMIN)
     error = await refused(require_servable(*arguments, "web.apps.test"))
     assert "automatic host name of LRP web" in error.message
     await require_servable(*arguments, "other.apps.test")

@@ -13,6 +13,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.cluster.node_alarms import REPORT_TTL_S, NodeAlarmService
 from diegod.raftbbs.api.cluster.service import ClusterService
 from diegod.raftbbs.api.internal.clones import CloneGuard
+from diegod.raftbbs.api.internal.old_nodes import OldNodes
 from diegod.raftbbs.api.internal.routers import RouterService
 from diegod.raftbbs.cell_checks import CellChecks
 from diegod.scheduler.core.alerts.alerting import MemberReport, find_problems
@@ -120,7 +121,7 @@ async def test_an_unreachable_cell_wins_against_its_clone_by_renewing_its_lease(
 
 
 async def test_a_cell_withdraws_only_its_own_router(bbs):
-    service = RouterService(bbs.handle)
+    service = RouterService(bbs.handle, OldNodes(bbs.member, float))
     for caller in (C1, C2):
         await service.register(RegisterRouter(), caller)
     await service.register(RegisterRouter(withdraw=True), C1)

@@ -6,12 +6,13 @@ from types import SimpleNamespace
 import pytest
 
 from diegod.models import limits
+from diegod.models.definitions.features import GIT_VERSION_TAG
 from diegod.models.errors import Reason
 from diegod.models.git import branches
 from diegod.raftbbs.controllers.git.alarms import git_alarms
 from diegod.raftbbs.controllers.git.posting import StatusPosting
 from diegod.v1.git_pb2 import GitPoll, GitPolls, GitPost
-from tests.unit.raftbbs.api.git.connected import REMOTE, SHOP_APP
+from tests.unit.raftbbs.api.git.connected import REMOTE, SHOP_APP, web
 from tests.unit.raftbbs.api.teams import ADMIN
 from tests.unit.raftbbs.api.test_domain_isolation import join
 from tests.unit.raftbbs.bbs import refused
@@ -36,6 +37,21 @@ def alarms_later(shop):
     with shop.bbs.handle.state() as state:
         found = git_alarms(state, shop.connection, status, shop.clock.wall() + 600)
         return {each.about.partition(" ")[2]: each.what for each in found}
+
+
+async def test_an_old_runner_gets_no_job_until_it_is_rebuilt(shop):
+    async def build_runner(version):
+        await shop.lrp(ADMIN, web(branches.POLLER, app="", metric_tags={GIT_VERSION_TAG: version}))
+
+    await build_runner("0.5.0.dev0")
+    await shop.commit()
+    assert not branches.running_deployment(shop.connection.branch)
+    advice = "with a client of 0.6 first: diegod app connect shop -d shop"
+    assert advice in (await shop.call(ADMIN, "GitService/Get", **SHOP_APP)).obstacle
+    assert advice in alarms_later(shop)["access"]
+    await build_runner("0.6.0.dev0")
+    await shop.advance()
+    assert branches.running_deployment(shop.connection.branch)
 
 
 async def test_only_previews_wait_if_too_many_branches_match(shop):
@@ -95,7 +111,7 @@ async def test_no_task_and_no_reply_has_the_token_and_no_status_has_the_failure(
         ([GitPost(status=404)], "404. The token has no access"),
         ([GitPost(status=307)], "Redirects are not followed"),
         ([GitPost(error="timed out")], "timed out"),
-        ([], "its image is too old"),
+        ([], "its output is incomplete"),
     ],
 )
 async def test_a_status_that_is_not_posted_waits_and_blocks_no_deployment(shop, posts, expected):

@@ -10,7 +10,6 @@ from diegod.internal.v1.command_pb2 import RegisterRouter, SaveUser
 from diegod.internal.v1.node_history_pb2 import ListHistoryEventsRequest
 from diegod.models.errors import Reason
 from diegod.models.history.samples import ROUTER_COLUMNS
-from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.history.service import HistoryService
 from diegod.raftbbs.api.relays import router_streams
 from diegod.raftbbs.controllers.failing_sites import FailingSiteWatch
@@ -22,7 +21,7 @@ from diegod.v1.history_pb2 import HistoryEvent, HistoryGap, ReadHistoryRequest
 from diegod.v1.lrp_pb2 import ControlLrpRequest, DesireLrpRequest
 from diegod.v1.user_pb2 import User
 from diegod.world import SystemClock
-from tests.unit.raftbbs.api.relays.test_access_logs import BOB, connected
+from tests.unit.raftbbs.api.relays.test_access_logs import BOB
 from tests.unit.raftbbs.bbs import ANN, C1, CLUSTER, an_lrp, refused, running
 from tests.unit.telemetry.history.stores import DAY, WEB, traffic
 
@@ -36,7 +35,7 @@ async def leader(tmp_path):
     clock = SimpleNamespace(wall=lambda: now + 5)
     async with running(tmp_path / "m1") as bbs:
         await bbs.lrps.desire(DesireLrpRequest(definition=an_lrp()), ANN)
-        streams = router_streams.RouterStreams(bbs.handle, EarlierRouters(float))
+        streams = router_streams.RouterStreams(bbs.handle)
         caller = Principal(CLUSTER, Role.ROUTER, "r1")
         link = SimpleNamespace(serve_access_log=lambda answers: streams.serve(answers, caller))
         with closing(HistoryStore(tmp_path / "router.sqlite", ROUTER_COLUMNS)) as store:
@@ -78,10 +77,9 @@ async def test_routers_that_cannot_respond_are_reported_as_gaps(leader, monkeypa
     monkeypatch.setattr(router_streams, "_CONNECTS_WITHIN_S", 0.01)
     leader.store.add(leader.now - 10, leader.now, {WEB: traffic(5)})
     await leader.bbs.done(Principal(CLUSTER, Role.ROUTER, "down"), register_router=RegisterRouter())
-    async with connected(leader.streams, "old"):
-        history = await leader.service.read(REQUEST, ANN)
+    history = await leader.service.read(REQUEST, ANN)
     causes = {each.node_id: each.cause for each in history.gaps}
-    assert causes == {"down": HistoryGap.UNREACHABLE, "old": HistoryGap.OUTDATED}
+    assert causes == {"down": HistoryGap.UNREACHABLE}
     assert (history.total.requests, history.total.is_partial) == (5, True)
 
 

@@ -15,8 +15,10 @@ from diegod.internal.v1.command_pb2 import (
     RegisterCell,
     ReleaseLock,
 )
+from diegod.models.definitions.features import CELL_FEATURES, PLACEMENT_PARAMETERS
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.internal import standby_claims
+from diegod.raftbbs.api.internal.old_nodes import OldNodes
 from diegod.raftbbs.api.internal.ring import RingService
 from diegod.raftbbs.tick import SUBMISSION_BYTES_MAX
 from diegod.security.identity import Principal, Role
@@ -37,11 +39,13 @@ from tests.unit.raftbbs.bbs import (
 
 
 def _service(bbs: Bbs) -> RingService:
-    return RingService(bbs.handle, 10.0)
+    return RingService(bbs.handle, 10.0, OldNodes(bbs.member, float))
 
 
 def _register(**fields: object) -> Command:
-    return Command(register_cell=RegisterCell(cell=Cell(cell_id="c1", **fields)))  # type: ignore[arg-type]
+    return Command(
+        register_cell=RegisterCell(cell=Cell(cell_id="c1", features=CELL_FEATURES, **fields))
+    )  # type: ignore[arg-type]
 
 
 async def test_the_sender_of_a_command_is_identified_by_its_certificate(tmp_path: Path) -> None:
@@ -120,7 +124,7 @@ async def test_a_batch_with_an_oversized_command_is_rejected_before_any_write(
 
 async def test_a_lease_is_renewed_by_its_holder(tmp_path: Path) -> None:
     async with running(tmp_path / "m1") as bbs:
-        await bbs.with_brain()
+        await bbs.with_brain(PLACEMENT_PARAMETERS)
         await bbs.with_cell(C1)
         cell = [
             api.RenewRequest(cell_id="c1", sequence=1, nonce=1),
@@ -169,7 +173,15 @@ async def test_a_standby_adds_no_log_entry_and_is_rejected_as_soon_as_the_lock_i
     monkeypatch.setattr(standby_claims, "DELAY_S", delay_s)
     async with running(tmp_path / "m1") as bbs, asyncio.timeout(20):
         await bbs.with_brain()
-        claim = api.SubmitRequest(commands=[Command(acquire_lock=AcquireLock(name="brain"))])
+        claim = api.SubmitRequest(
+            commands=[
+                Command(
+                    acquire_lock=AcquireLock(
+                        name="brain", brain={"features": [PLACEMENT_PARAMETERS]}
+                    )
+                )
+            ]
+        )
         standby, log_last = Principal(CLUSTER, Role.BRAIN, "b2"), bbs.member.leadership.log_last
         claiming = asyncio.create_task(_service(bbs).submit(claim, standby))
         await asyncio.wait([claiming], timeout=0.1 if delay_s else None)

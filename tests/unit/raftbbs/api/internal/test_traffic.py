@@ -2,12 +2,9 @@
 
 from pathlib import Path
 
-import pytest
-
 from diegod.internal.v1.ring_pb2 import CountedTraffic, ReportTrafficRequest
 from diegod.raftbbs.api.internal.traffic import TrafficService
 from diegod.raftbbs.api.member_handle import MemberHandle
-from diegod.rpc.methods import method, served_by
 from diegod.v1.lrp_pb2 import GetTrafficRequest, ServiceTraffic, Traffic
 from tests.unit.raftbbs.bbs import ANN, C1, C2, running
 
@@ -37,14 +34,3 @@ async def test_proxy_reports_are_summed_until_they_expire(tmp_path: Path) -> Non
         ]
         now[0] += 20
         assert not (await service.get(GetTrafficRequest(), ANN)).services
-
-
-@pytest.mark.parametrize("name", ["ReportTraffic", "TellTraffic"])
-async def test_a_report_is_accepted_under_its_old_and_new_name(tmp_path: Path, name: str) -> None:
-    called = method(f"diegod.internal.v1.RingService/{name}")
-    assert called in served_by("bbs")
-    async with running(tmp_path / "m1") as bbs:
-        service = TrafficService(MemberHandle(bbs.member), lambda: 100.0)
-        await service.handlers()[called.name](_report(10, 0, 0, outside=False), C1)
-        [web] = (await service.get(GetTrafficRequest(), ANN)).services
-        assert web.inside.requests_per_second == 2

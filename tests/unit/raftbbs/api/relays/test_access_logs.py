@@ -10,7 +10,6 @@ import pytest
 from diegod.internal.v1.command_pb2 import RegisterRouter, SaveUser
 from diegod.internal.v1.ring_pb2 import AccessLogAnswer, AccessLogQuery
 from diegod.models.errors import Reason
-from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.relays import router_streams
 from diegod.raftbbs.api.relays.access_logs import AccessLogRelay
 from diegod.raftbbs.api.relays.router_streams import RouterStreams
@@ -52,17 +51,13 @@ async def test_routers_that_cannot_answer_are_named(
     monkeypatch.setattr(router_streams, "_CONNECTS_WITHIN_S", 0.01)
     async with running(tmp_path / "m1") as bbs:
         await bbs.done(Principal(CLUSTER, Role.ROUTER, "down"), register_router=RegisterRouter())
-        earlier = EarlierRouters(float)
-        earlier.notice("old")
-        earlier.notice("upgraded")
-        streams = RouterStreams(bbs.handle, earlier)
+        streams = RouterStreams(bbs.handle)
         relay = AccessLogRelay(bbs.handle, streams)
-        async with connected(streams, "upgraded") as queries:
-            reply = await relay.read(ReadAccessLogsRequest(cursors={"upgraded": "last"}), ANN)
+        async with connected(streams, "up") as queries:
+            reply = await relay.read(ReadAccessLogsRequest(cursors={"up": "last"}), ANN)
     assert {each.router_id: (each.problem, each.cursor) for each in reply.routers} == {
         "down": (RouterAccessLog.UNREACHABLE, ""),
-        "old": (RouterAccessLog.OUTDATED, ""),
-        "upgraded": (RouterAccessLog.NONE, "next"),
+        "up": (RouterAccessLog.NONE, "next"),
     }
     assert [query.cursor for query in queries] == ["last"]
 
@@ -70,7 +65,7 @@ async def test_routers_that_cannot_answer_are_named(
 async def test_a_user_reads_only_its_own_domains(tmp_path: Path) -> None:
     async with running(tmp_path / "m1") as bbs:
         await bbs.done(ANN, save_user=SaveUser(name="bob", role=User.READER, domains=["shop"]))
-        streams = RouterStreams(bbs.handle, EarlierRouters(float))
+        streams = RouterStreams(bbs.handle)
         relay = AccessLogRelay(bbs.handle, streams)
         async with connected(streams, "r1") as queries:
             for caller in (BOB, ANN):

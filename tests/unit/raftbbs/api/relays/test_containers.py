@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from diegod.models.definitions.features import CELL_FEATURES, PORT_FORWARD
+from diegod.models.definitions.features import BACKEND_CHOICE, CELL_FEATURES
 from diegod.models.errors import Reason
 from diegod.raftbbs.api.cluster.audit import AuditService
 from diegod.raftbbs.api.relays.containers import EXEC, ContainerRelay
@@ -77,10 +77,10 @@ async def test_each_forwarded_port_is_audited_once_an_hour(tmp_path: Path) -> No
     ]
 
 
-async def test_a_cell_without_port_forwarding_gets_no_request(
+async def test_a_cell_that_is_too_old_gets_no_request(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(harness, "CELL_FEATURES", CELL_FEATURES - {PORT_FORWARD})
+    monkeypatch.setattr(harness, "CELL_FEATURES", CELL_FEATURES - {BACKEND_CHOICE})
     async with running(tmp_path / "m1") as bbs:
         await started(bbs)
         cell = Echo()

@@ -125,13 +125,13 @@ async def test_a_missing_cell_is_not_dialled(tmp_path: Path) -> None:
         assert (listed.coverage, cell.asked) == (ListLogsReply.COMPLETE, [])
 
 
-async def test_a_cell_of_an_earlier_release_cannot_confirm_a_domain(tmp_path: Path) -> None:
+async def test_no_log_is_read_from_a_cell_that_cannot_confirm_its_domain(tmp_path: Path) -> None:
     async with running(tmp_path / "m1") as bbs:
         await started(bbs)
-        cell = ScriptedCell([], DomainError(Reason.UNIMPLEMENTED, "unknown method"))
+        cell = ScriptedCell([], DomainError(Reason.FAILED, "cannot list"))
         relay = LogRelay(bbs.handle, cell)
         (listed,) = await collected(relay.list_logs(ListLogsRequest(), ANN))
-        assert listed.coverage == ListLogsReply.EARLIER_RELEASE
+        assert listed.coverage == ListLogsReply.UNREACHABLE
         request = ReadLogsRequest(instance_guid="i9", cell_id="c1", listed_domain="blog")
-        assert await refusal_of_stream(relay.read(request, ANN)) is Reason.UNIMPLEMENTED
+        assert await refusal_of_stream(relay.read(request, ANN)) is Reason.FAILED
         assert {name for _, name, _ in cell.asked} == {LIST}

@@ -2,10 +2,8 @@
 
 import pytest
 
-from diegod.database_tools.layout import RESTORING_KEY
 from diegod.engines.postgres import POSTGRES
 from diegod.models.errors import Reason
-from diegod.specs.databases.restores import restore_task
 from tests.unit.raftbbs.api.teams import BLOG, SHOP, two_teams
 from tests.unit.raftbbs.bbs import refused
 
@@ -42,16 +40,6 @@ async def test_only_its_domain_sees_and_changes_a_database(teams):
     for domain in ("", "shop"):
         assert not (await teams.call(BLOG, "DatabaseService/List", domain=domain)).databases
     assert await commands(teams, BLOG) == []
-
-
-async def test_a_restore_by_a_client_of_0_5_has_its_source(teams):
-    await create_secret(teams, "old")
-    await create_secret(teams, "one", RESTORING_KEY)
-    volume = {"name": "db_one_shop", "domain": "shop", "size_mb": 1}
-    created = (await teams.call(SHOP, "VolumeService/Create", **volume)).volume
-    task = restore_task("old", created, "preloaded:busybox", None, mounts_source=False)
-    await teams.call(SHOP, "TaskService/Desire", definition=task)
-    assert "diegod db restore old --as one -d shop" in await commands(teams, SHOP)
 
 
 async def test_a_bad_update_names_each_field(teams):

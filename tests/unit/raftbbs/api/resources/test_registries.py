@@ -6,6 +6,7 @@ import pytest
 
 from diegod.internal.v1.ring_pb2 import ReadLoginReply, ReadLoginRequest
 from diegod.models.errors import Reason
+from diegod.raftbbs.api.internal.old_nodes import OldNodes
 from diegod.raftbbs.api.internal.ring import RingService
 from diegod.raftbbs.api.resources.images import ImageNames
 from diegod.raftbbs.api.resources.registries import RegistryService
@@ -24,7 +25,9 @@ async def _login(bbs: Bbs, host: str, user: str = "ann") -> api.LoginReply:
 
 
 async def _read(bbs: Bbs, host: str) -> ReadLoginReply:
-    return await RingService(bbs.handle, 10.0).read_login(ReadLoginRequest(host=host), C1)
+    return await RingService(bbs.handle, 10.0, OldNodes(bbs.member, float)).read_login(
+        ReadLoginRequest(host=host), C1
+    )
 
 
 async def test_users_see_the_user_name_and_cells_see_the_password(tmp_path: Path) -> None:

@@ -12,7 +12,6 @@ from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.auth.other_domains import hide
 from diegod.raftbbs.api.auth.request_domains import domains_of
-from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.api.resources.volume_alarms import volume_alarms
 from diegod.raftbbs.api.resources.volume_lag import add_lag
 from diegod.raftbbs.api.resources.volumes import VolumeService
@@ -65,12 +64,6 @@ async def test_options_outside_the_limits_are_rejected(bbs: Bbs) -> None:
             error = await refused(call(bbs, replicas=6, max_loss_ms=max_loss_ms))
             assert [each.path for each in error.problems] == ["replicas", "max_loss_ms"]
     assert (await create(bbs, replicas=5, max_loss_ms=20_000)).replicas == 5
-
-
-async def test_replicas_need_format_4(bbs: Bbs, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(MemberHandle, "has_format", lambda self, needed: needed < 4)
-    assert (await refused(create(bbs, replicas=2))).problems[0].path == "replicas"
-    await create(bbs)
 
 
 @pytest.mark.parametrize("kind", KINDS)

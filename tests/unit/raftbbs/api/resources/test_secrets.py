@@ -14,6 +14,7 @@ from diegod.internal.v1.ring_pb2 import (
 )
 from diegod.models.errors import Reason
 from diegod.models.validation.secret_rules import CERTIFICATES
+from diegod.raftbbs.api.internal.old_nodes import OldNodes
 from diegod.raftbbs.api.internal.ring import RingService
 from diegod.raftbbs.api.resources.secrets import SecretService
 from diegod.rpc.methods import METHODS
@@ -50,7 +51,9 @@ def _asking(*references: dict[str, Any], guid: str = "t1") -> TaskDefinition:
 
 async def _read(bbs: Bbs, guid: str = "t1", cell: Any = C1) -> ReadSecretsReply:
     request = ReadSecretsRequest(task_guid=guid)
-    return await RingService(bbs.handle, 10.0).read_secrets(request, cell)
+    return await RingService(bbs.handle, 10.0, OldNodes(bbs.member, float)).read_secrets(
+        request, cell
+    )
 
 
 async def _place(bbs: Bbs, guid: str = "t1") -> None:
@@ -197,7 +200,7 @@ async def test_cells_are_notified_of_a_change_and_can_reread_signalled_secrets(
         assert await _told(bbs) > before > 0
         await bbs.done(C1, claim_instance=c.ClaimInstance(instance_guid=guid))
         await bbs.done(C1, start_instance=c.StartInstance(instance_guid=guid))
-        ring = RingService(bbs.handle, 10.0)
+        ring = RingService(bbs.handle, 10.0, OldNodes(bbs.member, float))
         request = ReadSecretsRequest(instance_guid=guid)
         assert (await refused(ring.read_secrets(request, C1))).reason is Reason.PERMISSION_DENIED
         request.signalled = True
@@ -208,7 +211,9 @@ async def test_cells_are_notified_of_a_change_and_can_reread_signalled_secrets(
 async def _told(bbs: Bbs) -> int:
     """Return when a secret was last set, as reported to a cell."""
     requests = stream_of([RenewRequest(cell_id="c1", sequence=1)])
-    (reply,) = await collected(RingService(bbs.handle, 10.0).renew(requests, C1))
+    (reply,) = await collected(
+        RingService(bbs.handle, 10.0, OldNodes(bbs.member, float)).renew(requests, C1)
+    )
     return int(reply.secrets_revision)
 
 
@@ -235,7 +240,9 @@ async def _instance(bbs: Bbs, process_guid: str) -> str:
 
 async def _password(bbs: Bbs, instance_guid: str) -> str:
     request = ReadSecretsRequest(instance_guid=instance_guid)
-    reply = await RingService(bbs.handle, 10.0).read_secrets(request, C1)
+    reply = await RingService(bbs.handle, 10.0, OldNodes(bbs.member, float)).read_secrets(
+        request, C1
+    )
     return reply.environment_variables["PW"]
 
 
@@ -304,7 +311,7 @@ async def test_download_and_upload_headers_can_use_secret_values(tmp_path: Path)
         await _place(bbs)
         request = ReadSecretsRequest(task_guid="t1", for_headers=True)
         for state in ("placed", "running"):
-            read = RingService(bbs.handle, 10.0).read_secrets
+            read = RingService(bbs.handle, 10.0, OldNodes(bbs.member, float)).read_secrets
             assert dict((await read(request, C1)).header_values) == {"db/key": "hush"}
             assert await refused(read(request, C2))
             if state == "placed":

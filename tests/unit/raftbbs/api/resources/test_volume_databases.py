@@ -9,7 +9,7 @@ from tests.unit.raftbbs.bbs import C1
 from tests.unit.rpc.scripted_dialer import ScriptedDialer
 
 
-async def test_a_report_reaches_only_its_domain_and_an_earlier_cell_adds_none(tmp_path):
+async def test_a_report_reaches_only_its_domain_and_a_failing_cell_adds_none(tmp_path):
     async def has_report(caller) -> bool:
         reply = await teams.call(caller, "VolumeService/List", with_databases=True)
         return reply.volumes[0].database.HasField("report")

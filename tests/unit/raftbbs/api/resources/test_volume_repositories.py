@@ -27,7 +27,7 @@ async def bbs(tmp_path):
         await bbs.in_latest_format()
         await bbs.done(ANN, set_up_backups=c.SetUpBackups(destination=DESTINATION))
         for cell, domain in ((C1, "shop"), (C2, "shop"), (C3, "blog")):
-            row = Cell(cell_id=cell.id, features=[] if cell == C3 else ["volume-refills"])
+            row = Cell(cell_id=cell.id)
             await bbs.done(cell, register_cell=c.RegisterCell(cell=row))
             volume = Volume(name=cell.id, domain=domain)
             await bbs.done(ANN, create_volume=c.CreateVolume(volume=volume))
@@ -66,7 +66,7 @@ async def test_volumes_without_a_current_backup_are_due_and_not_covered(bbs):
     with bbs.handle.state() as state:
         assert coverage(state, LATER) == [
             "volume c2: its last backup failed on c2: restic is not installed",
-            "volume c3: it has no backup yet; its cell c3 runs an earlier release: upgrade it",
+            "volume c3: it has no backup yet",
             "volume n: the driver nfs stores its data",
         ]
         assert coverage(state, LATER + 86_400)[0] == "volume c1: its newest backup is 24.0 h old"

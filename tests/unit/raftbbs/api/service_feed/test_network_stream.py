@@ -4,7 +4,6 @@ import asyncio
 import random
 from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -12,12 +11,12 @@ import pytest
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.ring_pb2 import ServiceInstance, WatchServicesReply, WatchServicesRequest
-from diegod.models.definitions.features import CLUSTER_NETWORK
+from diegod.models.definitions.features import CLUSTER_NETWORK, DASHBOARD_ROUTE
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.service_directory import ServiceDirectory
+from diegod.raftbbs.api.internal.old_nodes import OldNodes
 from diegod.raftbbs.api.service_feed import cell_domains, live_network, network_stream, subscriber
 from diegod.raftbbs.api.service_feed.watch import ServiceWatch
-from diegod.raftbbs.store.state import StateView
 from diegod.security.identity import Principal, Role
 from diegod.v1.domain_pb2 import DomainAccessChange
 from diegod.v1.record_pb2 import ActualLrp, AllowRule, DesiredLrp, NetInfo, NetworkNode, Task
@@ -34,7 +33,7 @@ class Cluster:
 
     def __init__(self, bbs: Bbs) -> None:
         self.bbs = bbs
-        self.watch = ServiceWatch(bbs.handle)
+        self.watch = ServiceWatch(bbs.handle, OldNodes(bbs.member, float))
 
     async def join(self, cell: Principal, **fields: Any) -> None:
         node = NetworkNode(cell_id=cell.id, **fields)
@@ -79,7 +78,9 @@ class Cluster:
     async def stream(
         self, cell: Principal = C1, features: tuple[str, ...] = (CLUSTER_NETWORK,), **request: Any
     ) -> AsyncIterator["Stream"]:
-        replies: Any = self.watch.watch(WatchServicesRequest(features=features, **request), cell)
+        replies: Any = self.watch.watch(
+            WatchServicesRequest(features=[DASHBOARD_ROUTE, *features], **request), cell
+        )
         async with aclosing(replies):
             yield Stream(self.bbs, cell, replies)
 
@@ -227,7 +228,7 @@ async def test_a_peer_is_sent_only_when_it_changes(tmp_path: Path) -> None:
         assert list(stream.directory.peers) == ["c1"]
 
 
-async def test_routers_and_earlier_cells_receive_only_running_instances_with_ports(
+async def test_routers_receive_only_running_instances_with_ports(
     tmp_path: Path,
 ) -> None:
     async with cluster_in(tmp_path) as cluster, cluster.stream(features=()) as stream:
@@ -251,19 +252,6 @@ async def test_routers_and_earlier_cells_receive_only_running_instances_with_por
 
 async def test_a_stream_is_not_resumed(tmp_path: Path) -> None:
     async with cluster_in(tmp_path) as cluster, cluster.stream(from_revision=1) as stream:
-        with pytest.raises(DomainError) as raised:
-            await stream.next()
-        assert raised.value.reason is Reason.COMPACTED
-
-
-async def test_a_stream_of_format_3_requires_a_snapshot_when_the_format_is_raised(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async with cluster_in(tmp_path) as cluster, cluster.stream() as stream:
-        with monkeypatch.context() as patch:
-            patch.setattr(StateView, "cluster_format", lambda state: 3)
-            assert not (await stream.next()).HasField("served")
-        await cluster.join(replace(C1, id="c3"))
         with pytest.raises(DomainError) as raised:
             await stream.next()
         assert raised.value.reason is Reason.COMPACTED

@@ -8,9 +8,10 @@ import pytest
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.ring_pb2 import WatchServicesReply, WatchServicesRequest
-from diegod.models.definitions.features import CLUSTER_NETWORK
+from diegod.models.definitions.features import CLUSTER_NETWORK, DASHBOARD_ROUTE
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.service_directory import ServiceDirectory
+from diegod.raftbbs.api.internal.old_nodes import OldNodes
 from diegod.raftbbs.api.service_feed import (
     cell_domains,
     delivery,
@@ -34,7 +35,7 @@ class Reconnecting:
 
     def __init__(self, cluster):
         self.directory = ServiceDirectory()
-        self.position = WatchServicesRequest(features=[CLUSTER_NETWORK])
+        self.position = WatchServicesRequest(features=[CLUSTER_NETWORK, DASHBOARD_ROUTE])
         self._cluster = cluster
 
     async def update(self, watch=None):
@@ -79,7 +80,13 @@ async def test_a_resumed_directory_is_exact(tmp_path, monkeypatch, seed):
     changes = (network._change_lrp, network._change_instance) * 3
     changes += (network._change_task, network._change_policy)
     async with cluster_in(tmp_path) as cluster:
-        cell, watches = Reconnecting(cluster), [ServiceWatch(cluster.bbs.handle) for _ in range(4)]
+        cell, watches = (
+            Reconnecting(cluster),
+            [
+                ServiceWatch(cluster.bbs.handle, OldNodes(cluster.bbs.member, float))
+                for _ in range(4)
+            ],
+        )
         for _ in range(50):
             for _ in range(chance.randrange(4)):
                 await chance.choice(changes)(cluster, chance)

@@ -7,9 +7,11 @@ from pathlib import Path
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.ring_pb2 import ServiceInstance, WatchServicesReply, WatchServicesRequest
+from diegod.models.definitions.features import DASHBOARD_ROUTE
 from diegod.models.errors import Reason
 from diegod.models.limits import ERROR_PAGE_BYTES_MAX
 from diegod.models.network.service_directory import ServiceDirectory
+from diegod.raftbbs.api.internal.old_nodes import OldNodes
 from diegod.raftbbs.api.service_feed.watch import ServiceWatch
 from diegod.router.table import RouteTables
 from diegod.v1.lrp_pb2 import DesireLrpRequest
@@ -23,8 +25,8 @@ _NET = NetInfo(address="10.0.0.1", ports=[MappedPort(container_port=8080, host_p
 
 @asynccontextmanager
 async def watching(bbs: Bbs, revision: int = 0) -> AsyncIterator[AsyncIterator[WatchServicesReply]]:
-    request = WatchServicesRequest(from_revision=revision)
-    replies = ServiceWatch(bbs.handle).watch(request, C1)
+    request = WatchServicesRequest(from_revision=revision, features=[DASHBOARD_ROUTE])
+    replies = ServiceWatch(bbs.handle, OldNodes(bbs.member, float)).watch(request, C1)
     try:
         yield replies
     finally:
@@ -90,10 +92,10 @@ async def test_resuming_from_a_compacted_revision_is_rejected(tmp_path: Path) ->
     async with running(tmp_path / "m1", history_changes=1) as bbs:
         for number in range(4):
             await bbs.lrps.desire(DesireLrpRequest(definition=an_lrp(f"w{number}")), ANN)
-        request = WatchServicesRequest(from_revision=1)
-        assert await refusal_of_stream(ServiceWatch(bbs.handle).watch(request, C1)) == (
-            Reason.COMPACTED
-        )
+        request = WatchServicesRequest(from_revision=1, features=[DASHBOARD_ROUTE])
+        assert await refusal_of_stream(
+            ServiceWatch(bbs.handle, OldNodes(bbs.member, float)).watch(request, C1)
+        ) == (Reason.COMPACTED)
 
 
 async def test_a_router_gets_only_the_routes_whose_features_it_reports(tmp_path: Path) -> None:
@@ -101,15 +103,18 @@ async def test_a_router_gets_only_the_routes_whose_features_it_reports(tmp_path:
     async with running(tmp_path / "m1") as bbs:
         lrp = an_lrp(ports=_PORTS, routes={"tcp": tcp})
         await bbs.lrps.desire(DesireLrpRequest(definition=lrp), ANN)
-        for reported, ports in (([], [1, 2]), (["proxy-protocol"], [1, 2]), (["other"], [1])):
-            replies = ServiceWatch(bbs.handle).watch(WatchServicesRequest(features=reported), C1)
+        for reported, ports in ((["proxy-protocol"], [1, 2]), ([], [1])):
+            replies = ServiceWatch(bbs.handle, OldNodes(bbs.member, float)).watch(
+                WatchServicesRequest(features=[DASHBOARD_ROUTE, *reported]), C1
+            )
             [service] = (await _next(replies)).services
             await replies.aclose()
             assert [each.external_port for each in service.routes.tcp] == ports
 
 
-async def test_an_earlier_router_has_no_target_for_a_protected_route(tmp_path: Path) -> None:
-    """`tests/ingress/test_earlier_release.py` checks this with a router of release 0.2."""
+async def test_a_router_that_lacks_an_option_has_no_target_for_a_protected_route(
+    tmp_path: Path,
+) -> None:
     http = [{"hostname": "a.test"}, {"hostname": "*.test"}, {"hostname": "b.test", "sticky": True}]
     directory, tables = ServiceDirectory(), RouteTables(lambda address: address, "apps.test")
 

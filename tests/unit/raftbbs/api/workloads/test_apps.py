@@ -188,12 +188,6 @@ async def test_invalid_releases_and_updates_are_rejected(teams):
             assert (await refused(write)).reason is Reason.INVALID_REQUEST
 
 
-async def test_an_expiry_is_rejected_if_the_brain_would_ignore_it(teams):
-    await teams.bbs.with_brain()
-    async with locked(teams) as lock:
-        assert (await refused(lock.update(expires_in_ms=1))).problems[0].path == "expires_in_ms"
-
-
 async def test_long_lists_are_paginated(teams):
     async with locked(teams) as lock:
         for _ in range(20):

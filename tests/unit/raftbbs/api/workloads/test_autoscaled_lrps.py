@@ -7,6 +7,7 @@ from diegod.internal.v1.ring_pb2 import SubmitRequest
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.autoscaling import AUTOSCALING
 from diegod.models.validation.admission import problems
+from diegod.raftbbs.api.internal.old_nodes import OldNodes
 from diegod.raftbbs.api.internal.ring import RingService
 from diegod.raftbbs.api.workloads.domains import DomainService
 from diegod.v1 import lrp_pb2 as api
@@ -38,7 +39,9 @@ async def autoscale(bbs, *counts):
         token, revision = state.lock("brain").token, state.desired_lrp("web").provenance.revision
     steps = [c.AutoscaleLrp(process_guid="web", row_revision=revision, instances=n) for n in counts]
     commands = [c.Command(lock_name="brain", lock_token=token, autoscale_lrp=s) for s in steps]
-    reply = await RingService(bbs.handle, 10.0).submit(SubmitRequest(commands=commands), BRAIN)
+    reply = await RingService(bbs.handle, 10.0, OldNodes(bbs.member, float)).submit(
+        SubmitRequest(commands=commands), BRAIN
+    )
     return [each.reason for each in reply.outcomes]
 
 
@@ -76,12 +79,6 @@ async def test_bounds_and_quotas_limit_users_and_the_brain(tmp_path):
         assert await autoscale(bbs, 5, 4) == [Reason.RESOURCE_EXHAUSTED, ""]
         larger = await refused(desire(bbs, min=5, max=9))
         assert larger.reason is Reason.RESOURCE_EXHAUSTED
-
-
-async def test_an_autoscaling_policy_is_rejected_while_an_older_brain_is_active(tmp_path):
-    async with running(tmp_path / "m1") as bbs:
-        await with_brain(bbs)
-        assert (await refused(desire(bbs, max=3))).reason is Reason.INVALID_REQUEST
 
 
 @pytest.mark.parametrize(

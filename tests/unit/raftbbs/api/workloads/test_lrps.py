@@ -6,21 +6,18 @@ from pathlib import Path
 import pytest
 
 from diegod.internal.v1.command_pb2 import (
-    AcquireLock,
     ClaimInstance,
     Command,
     CreateInstance,
     DesireLrp,
     PlaceInstance,
-    ReleaseLock,
     StartInstance,
 )
 from diegod.models.errors import Reason
-from diegod.models.lifecycle.standbys import STANDBYS
 from diegod.models.validation import admission
 from diegod.raftbbs.api.member_handle import PAGE_BYTES_MAX
 from diegod.v1 import lrp_pb2 as api
-from diegod.v1.record_pb2 import ActualLrp, BrainSettings
+from diegod.v1.record_pb2 import ActualLrp
 from tests.unit.raftbbs.bbs import ANN, BRAIN, C1, Bbs, an_lrp, collected, refused, running
 
 
@@ -293,18 +290,3 @@ async def test_desire_returns_the_stored_lrp(tmp_path: Path) -> None:
         stored = await service.get(api.GetLrpRequest(process_guid="web"), ANN)
         assert reply.desired_lrp.definition == stored.desired_lrp.definition
         assert reply.desired_lrp.definition.instances == 3
-
-
-async def test_standbys_are_rejected_while_the_active_brain_would_ignore_them(
-    tmp_path: Path,
-) -> None:
-    request = _desire()
-    request.definition.update.allow_standbys = True
-    async with running(tmp_path / "m1") as bbs:
-        old = await bbs.done(BRAIN, acquire_lock=AcquireLock(name="brain"))
-        error = await refused(bbs.lrps.desire(request, ANN))
-        assert [problem.path for problem in error.problems] == ["update.allow_standbys"]
-        await bbs.done(BRAIN, release_lock=ReleaseLock(name="brain", token=old.lock.token))
-        upgraded = AcquireLock(name="brain", brain=BrainSettings(features=[STANDBYS]))
-        await bbs.done(BRAIN, acquire_lock=upgraded)
-        assert (await bbs.lrps.desire(request, ANN)).desired_lrp.update.allow_standbys

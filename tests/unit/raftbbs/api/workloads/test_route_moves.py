@@ -7,6 +7,7 @@ from diegod.internal.v1.ring_pb2 import WatchServicesRequest
 from diegod.models import limits
 from diegod.models.errors import Reason
 from diegod.models.network.routes import claims
+from diegod.raftbbs.api.internal.old_nodes import OldNodes
 from diegod.raftbbs.api.service_feed import watch
 from diegod.raftbbs.store.verification import verify
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, PortMapping, Routes
@@ -249,7 +250,9 @@ async def test_a_router_that_resumes_receives_both_changes_in_one_reply(teams, m
     monkeypatch.setattr(watch, "ROWS_PER_REPLY", 1)
     revision = (await move(teams, "green", SITE)).desired_lrp.provenance.revision
     request = WatchServicesRequest(from_revision=revision - 1, features=["dashboard"])
-    replies = watch.ServiceWatch(teams.bbs.handle).watch(request, ROUTER)
+    replies = watch.ServiceWatch(teams.bbs.handle, OldNodes(teams.bbs.member, float)).watch(
+        request, ROUTER
+    )
     try:
         assert [each.process_guid for each in (await anext(replies)).services] == ["blue", "green"]
         await move(teams, "blue", SITE)

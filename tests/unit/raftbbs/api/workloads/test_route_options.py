@@ -2,7 +2,6 @@
 
 import pytest
 
-from diegod.models.definitions.features import CELL_FEATURES, ROUTE_OPTIONS
 from diegod.models.errors import DomainError
 from diegod.security.identity import Principal, Role
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition
@@ -93,13 +92,6 @@ async def test_a_stored_wildcard_path_stays_but_a_new_one_is_rejected(teams, mon
         earlier_release.setattr("diegod.models.network.routes.wildcard_problem", lambda _: "")
         await store(teams, web(path="/v2/*"))
     assert (await store(teams, web(128, path="/v2/*"))).version == 2
-
-
-async def test_protection_requires_that_every_cell_is_upgraded(teams):
-    await teams.register(features=sorted(CELL_FEATURES - {ROUTE_OPTIONS}))
-    await store(teams, web(sticky=True))
-    with pytest.raises(DomainError, match="cell c1 runs an earlier release"):
-        await store(teams, web(allow_from=["::1"]))
 
 
 async def test_another_domain_sees_no_options_and_a_reader_no_request_header(teams):

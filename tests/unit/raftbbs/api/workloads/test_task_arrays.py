@@ -26,12 +26,6 @@ async def _reason(calling):
     return raised.value.reason
 
 
-async def test_arrays_are_rejected_while_an_older_brain_is_active(tmp_path):
-    async with two_teams(tmp_path / "m") as teams:
-        await teams.bbs.with_brain()
-        assert await _reason(_started(teams, SHOP, "shop")) is Reason.INVALID_REQUEST
-
-
 async def test_arrays_and_elements_belong_to_their_domain(tmp_path):
     async with two_teams(tmp_path / "m") as teams:
         await teams.bbs.done(BRAIN, acquire_lock=_LOCK)
