@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.ring_pb2 import RenewRequest
-from diegod.models.definitions.features import CELL_FEATURES
+from diegod.models.definitions.features import CELL_FEATURES, PLACEMENT_PARAMETERS
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.ring import RingClient
@@ -157,7 +157,8 @@ class SimpleBrain(Speaker):
 
     async def run(self) -> None:
         while not self.bbs.is_over:
-            outcome = await self.say(c.Command(acquire_lock=c.AcquireLock(name=LOCK)))
+            claim = c.AcquireLock(name=LOCK, brain={"features": [PLACEMENT_PARAMETERS]})
+            outcome = await self.say(c.Command(acquire_lock=claim))
             if outcome is not None and not outcome.reason:
                 self.token = outcome.lock.token
                 work = asyncio.get_running_loop().create_task(self._place())

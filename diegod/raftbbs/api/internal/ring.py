@@ -104,12 +104,12 @@ class RingService:
         for command in commands:
             command.by = by
             check_metadata_size(command)
-            if too_old := self._old_nodes.rejection(command, caller):
-                return api.SubmitReply(outcomes=[too_old] * len(commands))
             if command.HasField("register_cell") and caller.role is Role.CELL:
                 await self._clones.admit(caller.id, command.register_cell.cell.machine_id)
             elif command.HasField("fire_schedule") and caller.role is Role.BRAIN:
                 await add_app_task(self._handle, command)
+            if too_old := self._old_nodes.rejection(command, caller):
+                return api.SubmitReply(outcomes=[too_old] * len(commands))
         if collision := await standby_rejection(self._handle, commands, caller):
             return api.SubmitReply(outcomes=[collision])
         rejected = await self._over_quota(commands) | self._without_space(commands, caller)
