@@ -1,4 +1,4 @@
-"""`diegod volume move` reports how much has been copied."""
+"""`diegod volume move` reports how much has been copied, and why it cannot continue."""
 
 import pytest
 
@@ -6,6 +6,7 @@ from diegod.cli.volume import moving
 from diegod.v1.record_pb2 import Volume, VolumeFolder
 from diegod.v1.volume_pb2 import ListVolumesReply, ListVolumesRequest, MoveVolumeReply
 from tests.unit.cli.conftest import Run
+from tests.unit.cli.records import the_lrp
 from tests.unit.client.fake_cluster import FakeCluster
 
 
@@ -34,3 +35,15 @@ def test_without_a_terminal_progress_is_printed_every_ten_percent(
             "volume data is on c2",
         ],
     )
+
+
+def test_a_move_for_which_the_cluster_stops_no_instance_is_reported(run, cluster):
+    before = Volume(name="data", folders=[VolumeFolder(cell_id="c1")])
+    after = Volume(name="data", folders=[VolumeFolder(cell_id="c1", moving_to="c2")])
+    cluster.calls = {
+        "VolumeService/List": ListVolumesReply(volumes=[{"volume": before, "lrps": ["web"]}]),
+        "VolumeService/Move": MoveVolumeReply(volume=after),
+        "LrpService/Get": the_lrp(),
+    }
+    done = run("volume", "move", "data", "c2", "--yes")
+    assert (done.status, "no brain is active to stop web" in done.err) == (1, True)
