@@ -113,7 +113,7 @@ class RingClient:
         features = ROUTER_FEATURES | {CLUSTER_NETWORK} if for_cell else ROUTER_FEATURES
         request = WatchServicesRequest(from_revision=from_revision, features=sorted(features))
         request.features.append(DASHBOARD_ROUTE)
-        request.variable_progress = for_cell
+        request.variable_progress = for_cell  # For 0.6 only: its members need this request.
         return self._client.follow(
             RingApi.WATCH_SERVICES.name, request, complete_updates if for_cell else None
         )

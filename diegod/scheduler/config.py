@@ -52,14 +52,10 @@ class BrainConfig:
         """Return the settings that the brain publishes in the brain lock's record."""
         settings = BrainSettings(
             features=[
-                *(WAITING_VERSIONS, STANDBYS, AUTOSCALING, APP_EXPIRY),
-                *(
-                    TASK_ARRAYS,
-                    VOLUME_MOVES,
-                    DATABASE_MEMBERS,
-                    BACKEND_CHOICE,
-                    PLACEMENT_PARAMETERS,
-                ),
+                PLACEMENT_PARAMETERS,  # see `models.cluster.oldest_release`
+                # For 0.6 only: its members reject a field unless the brain reports its feature.
+                *(WAITING_VERSIONS, STANDBYS, AUTOSCALING, APP_EXPIRY, TASK_ARRAYS),
+                *(VOLUME_MOVES, DATABASE_MEMBERS, BACKEND_CHOICE),
             ],
             strategy=self.default_strategy,
             mass_loss_percent=self.limits.mass_loss_percent,

@@ -58,7 +58,7 @@ class GetIngressReply(_message.Message):
 
     @_builtins.property
     def earlier_router_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """Empty. A leader of release 0.6 lists its routers of release 0.2 here"""
+        """For 0.6 only: its leader lists the routers of release 0.2. Otherwise empty"""
 
     @_builtins.property
     def floating_addresses(self) -> _containers.RepeatedCompositeFieldContainer[Global___FloatingAddress]:

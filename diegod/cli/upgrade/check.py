@@ -106,7 +106,8 @@ def _of_machine(config: Path | None) -> Iterator[UpgradeFinding]:
     file, used = config or DEFAULT_FILE, ["runc"]
     if config is not None or file.exists():
         try:
-            used = list(load_settings(config, os.environ).settings.cell.backends)
+            settings = load_settings(config, os.environ).settings
+            used = [*settings.cell.backends, *settings.router.emitters]
             yield from findings.of_settings([], str(file))
         except ConfigError as error:
             yield from findings.of_settings(error.problems, str(file))

@@ -114,25 +114,25 @@ def of_old_nodes(
 ) -> Iterator[UpgradeFinding]:
     """Report the cells, the routers and the active brain that this version would reject.
 
-    One that is not running does not block the upgrade, because it may never return.
+    One that is offline does not block the upgrade, because it may never return.
     """
     for cell in filter(oldest_release.is_old_cell, cells):
-        yield _of_old_node(f"cell {cell.cell_id}", is_running=cell.state == Cell.PRESENT)
+        yield _of_old_node(f"cell {cell.cell_id}", is_online=cell.state == Cell.PRESENT)
     for router in ingress.routers:
         if oldest_release.is_old_version(router.version):
-            yield _of_old_node(f"router {router.node_id}", is_running=router.is_reporting)
+            yield _of_old_node(f"router {router.node_id}", is_online=router.is_reporting)
     # For 0.6 only: its leader lists the routers of 0.2, which report no version.
     for node_id in ingress.earlier_router_ids:
-        yield _of_old_node(f"router {node_id}", is_running=True)
+        yield _of_old_node(f"router {node_id}", is_online=True)
     role, _, brain_id = brain_lock.owner.partition("/")  # after a restore, the BBS holds it briefly
     if role == "brain" and oldest_release.is_old_brain(brain_lock.brain):
-        yield _of_old_node(f"brain {brain_id}", is_running=True)
+        yield _of_old_node(f"brain {brain_id}", is_online=True)
 
 
-def _of_old_node(name: str, *, is_running: bool) -> UpgradeFinding:
-    if is_running:
+def _of_old_node(name: str, *, is_online: bool) -> UpgradeFinding:
+    if is_online:
         return UpgradeFinding(name, REFUSES, f"it {TOO_OLD}", INSTALL_FIRST)
-    finding = f"it is not running, and {TOO_OLD}. It is rejected if it returns"
+    finding = f"it is offline, and {TOO_OLD}. It is rejected if it returns"
     return UpgradeFinding(name, NOTE, finding, INSTALL_FIRST)
 
 
@@ -159,7 +159,7 @@ def of_settings(problems: Sequence[str], file: str) -> Iterator[UpgradeFinding]:
 
 
 def of_plugins(entries: Iterable[PluginEntry], used: Sequence[str]) -> Iterator[UpgradeFinding]:
-    """Check the plugins. `used` has the backends that this machine's settings name."""
+    """Check the plugins. `used` has the backends and route emitters of this machine."""
     for entry in entries:
         if entry.state in (PluginState.REFUSED, PluginState.BROKEN):
             is_used = entry.name in used

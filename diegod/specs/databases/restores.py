@@ -1,12 +1,9 @@
 """The task of `db restore`, and the schedule of the trial restore."""
 
-import re
 from datetime import datetime, timedelta
 
 from diegod.database_tools import layout
 from diegod.models.databases.names import (
-    PREFIX,
-    is_valid_name,
     secret_name,
     trial_name,
     volume_name,
@@ -16,7 +13,6 @@ from diegod.models.limits import DAY_MS, MINUTE_MS
 from diegod.models.network.workload_names import name_of
 from diegod.specs.databases.definitions import tool_task
 from diegod.v1 import definition_pb2 as d
-from diegod.v1.database_pb2 import DatabaseOperation
 from diegod.v1.record_pb2 import Volume
 
 _MEMORY_MB = 192
@@ -44,18 +40,6 @@ def restore_task(
         name = volume_name(volume.domain, source)
         task.volume_mounts.add(path=layout.SOURCE_VOLUME, volume=name, read_only=True)
     return task
-
-
-def requested_restore(task: d.TaskDefinition) -> DatabaseOperation:
-    """Return the source and the moment of a `restore_task`. Any other task has neither."""
-    operation, command = DatabaseOperation(), tool_command("restore", "new")
-    words = [task.action.run.path, *task.action.run.args]
-    source = next((each.name.removeprefix(PREFIX) for each in task.secrets), "")
-    if words[: len(command)] == command and is_valid_name(source):
-        operation.source = source
-        if re.fullmatch(r"[0-9]{1,11}\.[0-9]{6}", words[-1]):
-            operation.moment.FromMicroseconds(int(words[-1].replace(".", "")))
-    return operation
 
 
 def trial_schedule(

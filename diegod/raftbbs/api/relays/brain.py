@@ -46,10 +46,8 @@ class BrainRelay:
     async def _forward(self, name: str, request: Any, timeout_s: float) -> Any:
         with self._handle.state() as state:
             lock = state.lock(BRAIN_LOCK) or Lock()
-        if not lock.owner:
+        if not (lock.owner and lock.brain.address):  # after a restore, the BBS holds it briefly
             raise _refused("no brain is active")
-        if not lock.brain.address:
-            raise _refused(f"{lock.owner} runs an older version that does not support this request")
         try:
             return await self._dialer.call(lock.brain.address, method(name), request, timeout_s)
         except DomainError as error:

@@ -53,7 +53,7 @@ class ContainerRelay:
             async for request in requests:
                 yield request
 
-        user = replace(caller, credential_id="")  # cells of earlier releases reject a credential
+        user = replace(caller, credential_id="")  # cells reject a credential
         async for reply in self._dialer.duplex(
             cell.address, ContainerApi.EXEC, heard(), None, user.uri
         ):

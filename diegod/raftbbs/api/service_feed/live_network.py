@@ -51,8 +51,9 @@ class LiveNetwork(FeedIndex):
         now = asyncio.get_running_loop().time()
         self.index.topics.revision = self.revision
         has_new_rules = sum(map(self._policy_changes.note, changes)) > 0
-        # A change of a domain announces a new setting, but nothing announces a new format.
+        # A change of a domain announces a new setting.
         policy, has_domain = self.index.policy, any(each.HasField("domain") for each in changes)
+        # For 0.6 only: the last condition, because nothing announces format 8.
         if has_new_rules or has_domain or not policy.isolate_new_domains:
             with self._handle.state() as state:
                 if has_new_rules or not has_same_defaults(policy, default_policy(state)):

@@ -41,7 +41,7 @@ class NetworkStreams:
                 while not await ticket.wait():
                     yield b""  # the cell must not conclude that this member has stopped
                 subscriber.position = self._position(request, cell_id)
-                interval_s = self._interval_s(request)
+                interval_s = progress_interval_s(PROGRESS_S, len(self._deliveries))
                 for reply in self._replies(subscriber, interval_s, is_due=True):
                     yield reply
             clock = asyncio.get_running_loop().time
@@ -54,7 +54,7 @@ class NetworkStreams:
                     raise DomainError(feed.close_error.reason, feed.close_error.message)
                 is_due = not woken.is_set() or clock() >= due_at
                 woken.clear()
-                interval_s = self._interval_s(request)
+                interval_s = progress_interval_s(PROGRESS_S, len(self._deliveries))
                 for reply in self._replies(subscriber, interval_s, is_due=is_due):
                     due_at = clock() + interval_s
                     yield reply
@@ -69,10 +69,6 @@ class NetworkStreams:
         if not self._live.can_resume(cell_id, position, request.policy_digest):
             raise snapshot_required()
         return position
-
-    def _interval_s(self, request: WatchServicesRequest) -> float:
-        streams = len(self._deliveries) if request.variable_progress else 0
-        return progress_interval_s(PROGRESS_S, streams)
 
     def _replies(
         self, subscriber: Subscriber, interval_s: float, *, is_due: bool

@@ -1,7 +1,5 @@
 """One function derives a database's volume, server and trial restores from its record."""
 
-from datetime import UTC, datetime
-
 import pytest
 
 from diegod.engines.postgres import POSTGRES
@@ -10,7 +8,6 @@ from diegod.models.databases.records import StoredParts, new_record
 from diegod.models.databases.servers import TOOLS_HEADER, runs_server, tools_version
 from diegod.models.validation.admission import fill_defaults, lrp_row, problems
 from diegod.specs.databases.parts import database_parts
-from diegod.specs.databases.restores import requested_restore, restore_task
 from diegod.v1.database_pb2 import Database
 from diegod.v1.record_pb2 import Volume
 from diegod.v1.secret_pb2 import Secret
@@ -85,12 +82,3 @@ def test_the_server_and_its_trial_retain_later_tools():
     present.volume_mounted_files[0].content = f"{TOOLS_HEADER}1000\n"
     _, server, trial = database_parts(record(), POSTGRES, present)
     assert (tools_version(server), tools_version(trial.task)) == (1000, 1000)
-
-
-@pytest.mark.parametrize("moment", [None, datetime(2027, 1, 4, 5, 6, 7, 890, UTC)])
-def test_the_task_of_a_restore_has_its_source_and_its_moment(moment):
-    task = restore_task("shop", Volume(domain="team"), "docker://image", moment, mounts_source=True)
-    found = requested_restore(task)
-    assert found.source == "shop"
-    assert (found.moment.ToDatetime(UTC) if found.HasField("moment") else None) == moment
-    assert not requested_restore(database_parts(record(), POSTGRES).trial.task).ByteSize()

@@ -44,7 +44,7 @@ async def test_the_brain_is_queried_at_the_members_revision(tmp_path: Path) -> N
     ("settings", "said"),
     [
         (None, "no brain is active"),
-        (BrainSettings(strategy="spread"), "brain/b1 runs an older version"),
+        (BrainSettings(strategy="spread"), "no brain is active"),
         (
             BrainSettings(address="b1:9016"),
             "the request to brain/b1 failed: no answer from b1:9016",
