@@ -4,9 +4,11 @@ import re
 from fractions import Fraction
 from math import ceil
 
-_PART = re.compile(r"([0-9]{1,12}(?:\.[0-9]{1,6})?)\s*([a-zA-Zµ]+)\s*")
+_PART = re.compile(r"([0-9]{1,15}(?:\.[0-9]{1,6})?)\s*([a-zA-Zµ]+)\s*")
 
 _MILLISECONDS = {
+    "ns": Fraction(1, 1_000_000),
+    **dict.fromkeys(["us", "µs"], Fraction(1, 1000)),
     **dict.fromkeys(["ms", "msec", "millisecond", "milliseconds"], Fraction(1)),
     **dict.fromkeys(["s", "sec", "secs", "second", "seconds"], Fraction(1000)),
     **dict.fromkeys(["m", "min", "mins", "minute", "minutes"], Fraction(60_000)),
@@ -41,8 +43,13 @@ def number_for(field: str, text: str) -> int | None:
 
 def exact_number_for(field: str, text: str) -> Fraction | None:
     """Convert an amount like `number_for`, but without rounding."""
+    return amount_for(field, text) or None
+
+
+def amount_for(field: str, text: str) -> Fraction | None:
+    """Convert an amount like `exact_number_for`, but also accept zero, such as `0s`."""
     units = next((units for end, units in _UNITS.items() if field.endswith(end)), None)
-    if units is None or len(text) > 60:
+    if units is None or not text.strip() or len(text) > 60:
         return None
     total, rest = Fraction(0), text.strip()
     while part := _PART.match(rest):
@@ -50,4 +57,4 @@ def exact_number_for(field: str, text: str) -> Fraction | None:
         if factor is None:
             return None
         total, rest = total + Fraction(part[1]) * factor, rest[part.end() :]
-    return total if total and not rest else None
+    return None if rest else total

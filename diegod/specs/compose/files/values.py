@@ -5,6 +5,7 @@ Every function raises ComposeError for an invalid value.
 
 import re
 
+from diegod.models.hints.units import amount_for
 from diegod.specs.compose.files.command_lines import split_command
 from diegod.specs.compose.files.parts import (
     ComposeError,
@@ -17,12 +18,7 @@ from diegod.specs.compose.files.parts import (
 )
 from diegod.specs.compose.files.scalars import typed
 
-_SIZE = re.compile(r"([0-9]{1,15}(?:\.[0-9]{1,6})?) ?([bkmgt]?)(?:i?b)?", re.IGNORECASE)
-_UNITS = {"": 1, "b": 1, "k": 2**10, "m": 2**20, "g": 2**30, "t": 2**40}
 _MIB = 2**20
-_TIME = re.compile(r"([0-9]{1,12}(?:\.[0-9]{1,6})?)(ms|us|µs|ns|[dhmsw])")
-_MS = {"ns": 1e-6, "us": 1e-3, "µs": 1e-3, "ms": 1, "s": 1e3, "m": 6e4, "h": 3.6e6}
-_MS |= {"d": 8.64e7, "w": 6.048e8}
 _TRUE, _FALSE = ("true", "yes", "on", "y", "1"), ("false", "no", "off", "n", "0")
 #: A larger number would overflow the protobuf field. The field's own limit rejects this one.
 _NUMBER_MAX = 2**32 - 1
@@ -61,10 +57,11 @@ def size_mb(part: ComposePart) -> int:
 
 
 def size_bytes(part: ComposePart) -> int:
-    match = _SIZE.fullmatch(text(part).strip())
-    if match is None:
+    said = text(part).strip()
+    megabytes = amount_for("size_mb", f"{said}b" if said[-1:].isdigit() else said)
+    if megabytes is None:
         raise ComposeError(f"{shown(part)} is not a size, such as 512m or 1g", part.place)
-    return int(float(match[1]) * _UNITS[match[2].lower()])
+    return int(megabytes * _MIB)
 
 
 def time_ms(part: ComposePart) -> int:
@@ -74,12 +71,10 @@ def time_ms(part: ComposePart) -> int:
 
 def time_ns(part: ComposePart) -> int:
     said = text(part).strip()
-    if said == "0":
-        return 0
-    found = _TIME.findall(said)
-    if not found or "".join(amount + unit for amount, unit in found) != said:
+    milliseconds = 0 if said == "0" else amount_for("time_ms", said)
+    if milliseconds is None:
         raise ComposeError(f"{shown(part)} is not a duration, such as 1m30s", part.place)
-    return round(sum(float(amount) * _MS[unit] for amount, unit in found) * 10**6)
+    return round(milliseconds * 10**6)
 
 
 def cpu_percent(part: ComposePart) -> int:
