@@ -7,7 +7,7 @@ from benchmarks.bare import BareRunc
 from benchmarks.dev import running_dev
 from benchmarks.report import figure, ratio
 from benchmarks.specs import an_lrp
-from diegod.client.ports import Cluster
+from diegod.client.interfaces import Cluster
 from diegod.v1.event_pb2 import WatchRequest
 from diegod.v1.lrp_pb2 import DesireLrpRequest
 from diegod.v1.record_pb2 import ActualLrp

@@ -69,7 +69,7 @@ async def _completed(client: Client, name: str, count: int) -> None:
     guids = [f"{name}-{number}" for number in range(count)]
     async for reply in client.tasks.desire_many(map(a_task, guids)):
         assert not reply.error_reason, reply.error_message
-    async for task in client.tasks.ends(guids):
+    async for task in client.tasks.as_completed(guids):
         assert not task.failed, task.failure_reason
 
 

@@ -100,8 +100,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
 }
 #: The names that Docker and Kubernetes users type, and the command that each one runs.
 ALIASES = {"service": "lrp", "node": "cell"}
-_SHOWN = {name: module for rows in COMMANDS.values() for name, module, _ in rows}
-_MODULES = {**_SHOWN, "deploy": "compose.deploy"}
+_MODULES = {name: module for rows in COMMANDS.values() for name, module, _ in rows}
 
 #: These commands pass on a container's exit status, so they cannot use 2 for a usage error.
 _RUN_A_PROGRAM = (
@@ -188,7 +187,7 @@ class Root(OptionsReachVerbs):
     _help = SHORT_HELP
 
     def list_commands(self, ctx: Any) -> list[str]:
-        return [*_SHOWN, *ALIASES]
+        return [*_MODULES, *ALIASES]
 
     def shown(self, ctx: Any) -> list[str]:
         return self.list_commands(ctx)

@@ -176,7 +176,7 @@ async def _reject_database(session: Session, name: str, domain: str) -> None:
 
     async with session.client() as client:
         versions = await client.secrets.versions(name, domain=domain)
-    for database in databases_of(None, versions[:1], (), ()):
+    for database in databases_of((), versions[:1], (), ()):
         if REPOSITORY_KEY in database.secret.keys:
             why = f"secret {name} has the encryption key of the archive of database {database.name}"
             fix = database.command("db rm", "--delete-data")

@@ -17,7 +17,7 @@ Does not belong here: printing, exit statuses and files (`diegod.cli`).
 
 from diegod.client.app_locks import AppLockLostError, HeldAppLock
 from diegod.client.client import Client
-from diegod.client.interfaces import NoResponseError, SilenceError
+from diegod.client.interfaces import NoResponseError
 from diegod.client.logs import Logs
 from diegod.client.remote_program import RemoteProgram
 from diegod.config.errors import ContextError
@@ -36,5 +36,4 @@ __all__ = [
     "Reason",
     "RemoteProgram",
     "SecurityError",
-    "SilenceError",
 ]

@@ -6,7 +6,7 @@ from typing import Any, TypeVar
 
 from diegod.client.app_locks import HeldAppLock, acquire_app_lock, renewed
 from diegod.client.interfaces import Cluster
-from diegod.client.newer_service import NewerService
+from diegod.client.service_calls import ServiceCalls
 from diegod.rpc.methods.declaration import Method
 from diegod.rpc.methods.workloads import AppApi
 from diegod.v1 import app_pb2
@@ -20,11 +20,11 @@ class Apps:
     """App operations, available as `Client.apps`.
 
     An empty `domain` is the domain "default", except in `list`. An unknown app raises DomainError
-    with RESOURCE_NOT_FOUND, and a cluster of an earlier release raises it with UNIMPLEMENTED.
+    with RESOURCE_NOT_FOUND.
     """
 
     def __init__(self, cluster: Cluster, ids: Ids, timeout_s: float) -> None:
-        self._service = NewerService(cluster, ids, timeout_s, "apps need cluster format 4")
+        self._service = ServiceCalls(cluster, ids, timeout_s)
 
     @asynccontextmanager
     async def locked(

@@ -22,7 +22,7 @@ class Brains:
     """Queries for the active brain, available as `Client.brains`.
 
     The `explain_*` methods and `crowded` raise DomainError with INVALID_STATE_TRANSITION if no
-    brain is active or reachable, and with UNIMPLEMENTED if the members' release lacks the method.
+    brain is active or reachable.
     """
 
     def __init__(self, cluster: Cluster, timeout_s: float) -> None:

@@ -219,7 +219,7 @@ class Client:
     ) -> list[stream_pb2.ListLogsReply]:
         """List each cell's logs of current and former instances, which `logs` can read.
 
-        `since` and `until` are Unix times. A cluster of an earlier release raises UNIMPLEMENTED.
+        `since` and `until` are Unix times.
         """
         request = stream_pb2.ListLogsRequest(domain=domain, lrp_name=lrp_name, app=app)
         LogPeriod.between(since, until).copy_to(request)

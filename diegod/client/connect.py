@@ -176,10 +176,7 @@ async def _diagnose_tunnel(
 
 
 async def _relay_to(cluster: ClusterClient, address: str) -> str:
-    """Return the address of a member that can forward calls to `address`, or "".
-
-    A member of release 0.4 or earlier cannot: it would answer the call itself.
-    """
+    """Return the address of a member that can forward calls to `address`, or ""."""
     with suppress(DomainError):
         reply = await MachineApi.LIST_ENDPOINTS.call(
             cluster, MachineApi.LIST_ENDPOINTS.request(), _RELAY_S

@@ -7,7 +7,7 @@ from diegod.world import Ids
 
 
 class DatabaseRecords:
-    """Database records, available as `Client.databases`. They need cluster format 7."""
+    """Database records, available as `Client.databases`."""
 
     def __init__(self, cluster: Cluster, ids: Ids, timeout_s: float) -> None:
         self._cluster = cluster

@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Sequence
 
 from diegod.client.interfaces import Cluster
-from diegod.models.errors import DomainError, Reason
 from diegod.rpc.methods.cluster import ClusterApi
 from diegod.rpc.methods.declaration import Method, Reply, Request
 from diegod.rpc.methods.resources import DiskApi
@@ -16,7 +15,7 @@ _TIMEOUT_S = 180.0
 class Disks:
     """Disk operations, available as `Client.disks`.
 
-    The result for a cell that is missing, fails or runs an earlier release has an `error`.
+    The result for a cell that is missing or fails has an `error`.
     """
 
     def __init__(self, cluster: Cluster, timeout_s: float) -> None:
@@ -42,11 +41,4 @@ class Disks:
         timeout.
         """
         await ClusterApi.GET_VERSION.call(self._cluster, GetVersionRequest(), self._timeout_s)
-        try:
-            return await method.call(self._cluster, request, max(self._timeout_s, _TIMEOUT_S))
-        except DomainError as error:
-            if error.reason is not Reason.UNIMPLEMENTED:
-                raise
-            verb = method.name.partition("/")[2]
-            why = f"the BBS runs an earlier release, which cannot {verb.lower()} disks"
-            raise DomainError(error.reason, f"{why}. See diegod upgrade") from None
+        return await method.call(self._cluster, request, max(self._timeout_s, _TIMEOUT_S))

@@ -6,7 +6,6 @@ A domain is fresh while a client guarantees that its desired state is complete.
 from collections.abc import Sequence
 
 from diegod.client.interfaces import Cluster
-from diegod.models.errors import DomainError, Reason
 from diegod.rpc.methods.workloads import DomainApi
 from diegod.v1 import domain_pb2, record_pb2
 from diegod.v1.definition_pb2 import DomainQuota, EgressRule
@@ -146,16 +145,7 @@ class Domains:
         request = domain_pb2.SetDomainAccessRequest(
             request_id=self._ids.new_id(), domain=domain, cause=cause, change=change
         )
-        try:
-            reply = await DomainApi.SET_ACCESS.call(self._cluster, request, self._timeout_s)
-        except DomainError as error:
-            if error.reason is not Reason.UNIMPLEMENTED:
-                raise
-            message = "the BBS does not support domain isolation: upgrade every BBS member first"
-            raise DomainError(Reason.UNIMPLEMENTED, message) from None
-        if change.confined and not reply.domain.confined:  # an earlier release ignores the field
-            message = f"the BBS did not confine domain {domain}: upgrade every BBS member first"
-            raise DomainError(Reason.UNIMPLEMENTED, message)
+        reply = await DomainApi.SET_ACCESS.call(self._cluster, request, self._timeout_s)
         return reply.domain
 
     async def list(self) -> list[domain_pb2.DomainStatus]:
@@ -204,11 +194,4 @@ class Domains:
             enabled=enabled,
             allow_from=allow_from,
         )
-        try:
-            reply = await DomainApi.SET_MAINTENANCE.call(self._cluster, request, self._timeout_s)
-        except DomainError as error:
-            if error.reason is not Reason.UNIMPLEMENTED:
-                raise
-            message = "the BBS does not support maintenance mode: upgrade every BBS member first"
-            raise DomainError(Reason.UNIMPLEMENTED, message) from None
-        return reply
+        return await DomainApi.SET_MAINTENANCE.call(self._cluster, request, self._timeout_s)

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from diegod.client.interfaces import Cluster
-from diegod.client.newer_service import NewerService
+from diegod.client.service_calls import ServiceCalls
 from diegod.rpc.methods.workloads import GitApi
 from diegod.v1 import git_pb2 as api
 from diegod.v1.app_pb2 import AppConfig, GitCommit
@@ -22,9 +22,7 @@ class GitRepositories:
     """
 
     def __init__(self, cluster: Cluster, ids: Ids, timeout_s: float) -> None:
-        self._service = NewerService(
-            cluster, ids, timeout_s, "deployment from Git needs cluster format 6"
-        )
+        self._service = ServiceCalls(cluster, ids, timeout_s)
 
     async def connect(self, request: api.ConnectGitRequest) -> api.GitReply:
         """Connect an existing app, or change its connection."""

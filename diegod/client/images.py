@@ -76,12 +76,9 @@ class ClusterImages:
         """Return the paths that an image declares with `VOLUME`. One cell pulls the image.
 
         `cell_id` selects that cell. Raise DomainError with IMAGE_NOT_AVAILABLE if it cannot pull
-        the image or report the paths.
+        the image.
         """
         reply = await self._pull_on_one_cell(image, domain, cell_id)
-        if not reply.HasField("volumes"):
-            why = f"cell {reply.cell_id} runs an earlier release, which does not report volumes"
-            raise DomainError(Reason.IMAGE_NOT_AVAILABLE, why)
         return list(reply.volumes.paths)
 
     async def _pull_on_one_cell(

@@ -46,10 +46,6 @@ class NoResponseError(DomainError):
         super().__init__(Reason.UNAVAILABLE, f"no answer within {waited_s:g} s")
 
 
-#: The former name.
-SilenceError = NoResponseError
-
-
 async def begun_within(replies: AsyncIterator[T], first_s: float) -> AsyncIterator[T]:
     """Yield the replies. Raise NoResponseError if the first takes more than `first_s` seconds.
 

@@ -2,7 +2,7 @@
 
 Each reply carries a position, from which the next stream resumes. Data that was delivered after the
 last position is read again and skipped. It is counted per log stream, because each stream's bytes
-are always the same and in the same order. Cells of the first release send no positions.
+are always the same and in the same order.
 """
 
 import asyncio
@@ -10,8 +10,6 @@ from collections.abc import AsyncIterator, Callable
 
 from diegod.client.interfaces import Cluster, NoResponseError, begun_within
 from diegod.models.errors import DomainError, Reason
-from diegod.models.logs.period import LogPeriod
-from diegod.models.timestamps import nanoseconds
 from diegod.rpc.methods.workloads import LogApi
 from diegod.v1.record_pb2 import Task
 from diegod.v1.stream_pb2 import (
@@ -49,8 +47,6 @@ class Logs:
         self._timeout_s = timeout_s
         #: Whether older output is missing because the cell retains only the end of a long log.
         self.has_gap = False
-        #: Whether a connection has failed, even if the read was resumed.
-        self.was_interrupted = False
         self._remaining = _Reading(request)
 
     async def __aiter__(self) -> AsyncIterator[LogChunk]:
@@ -67,18 +63,16 @@ class Logs:
 
     async def _read(self, reading: "_Reading") -> AsyncIterator[LogChunk]:
         now = asyncio.get_running_loop().time
-        tries_left, period = _TRIES, LogPeriod.from_request(self._request)
+        tries_left = _TRIES
         while True:
             before, began_at = reading.bytes_read, now()
             try:
                 async for chunk in self._unseen(reading):
-                    if period.includes(nanoseconds(chunk.at)):  # an earlier release sends all
-                        yield chunk
+                    yield chunk
                 return
             except NoResponseError:
                 raise
             except DomainError as error:
-                self.was_interrupted = True
                 # The server closes every stream after a few minutes, even an idle one.
                 went_on = reading.bytes_read > before or now() - began_at > _LIVED_S
                 tries_left = _TRIES if went_on else tries_left - 1

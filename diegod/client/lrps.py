@@ -62,10 +62,7 @@ class Lrps:
         With `in_domain`, return the LRP of that domain that has `guid` as its name or guid.
         """
         request = lrp_pb2.GetLrpRequest(process_guid=guid, in_domain=in_domain)
-        reply = await LrpApi.GET.call(self._cluster, request, self._timeout_s)
-        if in_domain not in ("", reply.desired_lrp.domain):  # an earlier release ignores the field
-            raise DomainError(Reason.RESOURCE_NOT_FOUND, f'LRP "{guid}" not found')
-        return reply
+        return await LrpApi.GET.call(self._cluster, request, self._timeout_s)
 
     async def find(self, name: str, domain: str) -> lrp_pb2.GetLrpReply:
         """Return the LRP with this name in the domain, or else the LRP with this guid."""

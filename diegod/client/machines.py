@@ -95,8 +95,6 @@ class Machines:
         reply = await MachineApi.KEEP_AUTHORITY.call(self._cluster, request, self._timeout_s)
         return reply.revision
 
-    keep_authority = import_ca  # the former name
-
     async def issue_certificate(self, user: str) -> tuple[bytes, bytes, bytes]:
         """Issue a user certificate. Return the key, the certificate and the CA certificate as PEM.
 

@@ -69,10 +69,6 @@ class RemoteProgram:
         self._is_left = True
         await self._side.tell(ExecRequest(leave=True))
 
-    # Former names.
-    give = write_input
-    leave = kill
-
     async def __aiter__(self) -> AsyncIterator[ExecReply]:
         """Start the process and yield replies with `output` (stdout) or `errors` (stderr).
 

@@ -30,9 +30,9 @@ class Secrets:
     ) -> secret_pb2.SetSecretReply:
         """Store a new version of a secret, and return the result.
 
-        Keys that appear in neither `values` nor `removed_keys` keep their values. From cluster
-        format 6, another version than `expected_version` is a conflict; 0 means a new secret.
-        From format 7, `copied_keys` get their values from the domain's secret `copied_from`.
+        Keys that appear in neither `values` nor `removed_keys` keep their values. Another
+        version than `expected_version` is a conflict; 0 means a new secret. The keys in
+        `copied_keys` get their values from the domain's secret `copied_from`.
         """
         request = secret_pb2.SetSecretRequest(
             request_id=self._ids.new_id(),

@@ -211,8 +211,6 @@ class Tasks:
         """
         request = task_pb2.GetTaskRequest(task_guid=guid, in_domain=in_domain)
         reply = await TaskApi.GET.call(self._cluster, request, self._timeout_s)
-        if in_domain not in ("", reply.task.domain):  # an earlier release ignores the field
-            raise _no_task(guid)
         return reply.task
 
     async def find(self, name: str, domain: str) -> record_pb2.Task:
@@ -389,8 +387,6 @@ class Tasks:
                 return
             if reply.rows_end and (lost := sorted(waiting - seen)):
                 raise _no_task(lost[0])
-
-    ends = as_completed  # the former name
 
 
 def _no_task(guid: str) -> DomainError:

@@ -2,10 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
-from diegod.client.cluster_format import FormatCheck
 from diegod.client.interfaces import Cluster
-from diegod.models.definitions.field_formats import NewerFields
-from diegod.models.errors import DomainError, Reason
 from diegod.rpc.methods.resources import VolumeApi
 from diegod.v1 import record_pb2, volume_pb2
 from diegod.world import Ids
@@ -16,7 +13,6 @@ class Volumes:
 
     def __init__(self, cluster: Cluster, ids: Ids, timeout_s: float) -> None:
         self._cluster = cluster
-        self._format = FormatCheck(cluster, timeout_s)
         self._ids = ids
         self._timeout_s = timeout_s
 
@@ -46,8 +42,6 @@ class Volumes:
         enforced, and the volume fails over automatically if it would lose at most `max_loss_ms`
         of writes (default: 30 s).
         """
-        if replicas > 1:
-            await self._format.require(NewerFields(4, "replicated volumes"))
         request = volume_pb2.CreateVolumeRequest(
             request_id=self._ids.new_id(),
             name=name,
@@ -63,12 +57,6 @@ class Volumes:
             max_loss_ms=max_loss_ms,
         )
         reply = await VolumeApi.CREATE.call(self._cluster, request, self._timeout_s)
-        if replicas > 1 and reply.volume.replicas != replicas:
-            raise DomainError(
-                Reason.UNIMPLEMENTED,
-                f"volume {name} was created without replicas, because the BBS does not support "
-                f"them. Upgrade it, then run: diegod volume update {name} --replicas {replicas}",
-            )
         return reply.volume
 
     async def update(
@@ -153,7 +141,7 @@ class Volumes:
         the target. `index` selects one directory of a per-instance volume.
 
         With `stop_instances`, the brain stops the instances of a plain volume until the move ends.
-        The directory then has `replication.quiescing`, unless the cluster runs an earlier release.
+        The directory then has `replication.quiescing`.
         """
         request = volume_pb2.MoveVolumeRequest(
             request_id=self._ids.new_id(), name=name, index=index, cell_id=cell_id, cause=cause
@@ -210,5 +198,3 @@ class Volumes:
         request = volume_pb2.ListVolumeBackupsRequest(name=name, index=index)
         replies = VolumeApi.LIST_BACKUPS.stream(self._cluster, request)
         return [backup async for reply in replies for backup in reply.backups]
-
-    give_up_folder = abandon_directory  # the former name

@@ -8,7 +8,6 @@ from diegod.dashboard.board import Board
 from diegod.dashboard.rights import has_domain
 from diegod.deploy.lookup.apps import processes
 from diegod.deploy.lookup.workloads import or_none
-from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.apps import is_locked
 from diegod.specs.apps.bindings import app_bindings
 from diegod.v1.app_pb2 import Release
@@ -79,7 +78,9 @@ class AppReader:
 
     async def read(self, user: User) -> list[ShownApp]:
         """Return the apps of the user's domains. Raises DomainError."""
-        apps = {_key(app): app for app in await self._list() if has_domain(user, app.domain)}
+        apps = {
+            _key(app): app for app in await self._client.apps.list() if has_domain(user, app.domain)
+        }
         releases = {key: self._releases.get(key) or await self._read(apps[key]) for key in apps}
         self._releases = releases
         lrps: dict[tuple[str, str], list[DesiredLrp]] = {}
@@ -89,14 +90,6 @@ class AppReader:
             ShownApp(app, releases[key], processes(lrps.get(key[:2], ())))
             for key, app in apps.items()
         ]
-
-    async def _list(self) -> list[App]:
-        try:
-            return await self._client.apps.list()
-        except DomainError as error:
-            if error.reason is not Reason.UNIMPLEMENTED:
-                raise
-            return []
 
     async def _read(self, app: App) -> Sequence[Release]:
         return await or_none(self._client.apps.releases(app.name, domain=app.domain)) or []

@@ -2,7 +2,6 @@
 
 from typing import TYPE_CHECKING
 
-from diegod.models.errors import DomainError, Reason
 from diegod.v1.user_pb2 import User
 
 if TYPE_CHECKING:
@@ -15,12 +14,7 @@ async def read_user(client: "Client") -> User:
     In a cluster without users, every certificate has the admin role.
     """
     name = client.connection.user
-    try:
-        users = await client.users.list()
-    except DomainError as error:
-        if error.reason is not Reason.UNIMPLEMENTED:  # the first release has no users
-            raise
-        users = []
+    users = await client.users.list()
     return next((each for each in users if each.name == name), User(name=name, role=User.ADMIN))
 
 

@@ -160,15 +160,7 @@ def _certificate(certificate: IngressCertificate) -> _Row:
 
 
 def router_rows(ingress: GetIngressReply) -> list[_Row]:
-    """Return the rows of the routers.
-
-    A router of release 0.2 reports nothing, but the BBS knows that it is connected.
-    """
-    earlier = [
-        IngressRouter(node_id=node_id, is_reporting=True, version="0.2")
-        for node_id in ingress.earlier_router_ids
-    ]
-    return [_router(each) for each in (*ingress.routers, *earlier)]
+    return [_router(each) for each in ingress.routers]
 
 
 def _router(router: IngressRouter) -> _Row:

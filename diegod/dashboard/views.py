@@ -37,10 +37,7 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _View = Mapping[str, Any]
-_NO_ROUTERS = (
-    "No router has reported its ports and certificates, so routes have no links. Either no router "
-    "is running, or the routers or BBS members run release 0.2."
-)
+_NO_ROUTERS = "No router has reported its ports and certificates, so routes have no links."
 
 
 class PageViews:

@@ -4,7 +4,6 @@ import re
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
-from diegod.deploy.checks.unsaved_data import earlier_cells
 from diegod.deploy.compose.storage.image_volumes import slow_read_reported
 from diegod.models.definitions.image_reference import is_image, without_digest
 from diegod.models.definitions.image_volumes import enclosing_volume, normal_path
@@ -60,7 +59,7 @@ async def warn_of_unsaved_data(caller: Caller, client: "Client", lrp: LrpDefinit
         declared = await caller.patient(client).images.volumes(lrp.rootfs, domain=lrp.domain)
     mounted = {normal_path(each.path) for each in lrp.volume_mounts}
     for path in (each for each in map(normal_path, declared) if each not in mounted):
-        if enclosing_volume(lrp.volume_mounts, path) and not await earlier_cells(client):
+        if enclosing_volume(lrp.volume_mounts, path):
             continue
         caller.warn(
             f"warning: the image stores data in {path}, which is deleted whenever the container is "

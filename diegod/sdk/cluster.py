@@ -8,11 +8,9 @@ from types import TracebackType
 from typing import IO, Self, Unpack, cast
 
 from diegod.client import Client
-from diegod.client.cluster_format import FormatCheck
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
 from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.deploy.waiting.task_follower import cancel_all
-from diegod.models.definitions.field_formats import NewerFields
 from diegod.models.errors import DomainError, Reason
 from diegod.sdk.apps import AppMethods
 from diegod.sdk.connection import OnEvent, ProgramCaller
@@ -66,7 +64,6 @@ class AsyncCluster(Deployments, AppMethods, DatabaseMethods):
         #: The complete API, on the same connection.
         self.client = client
         self._caller = ProgramCaller(client, on_event)
-        self._format = FormatCheck(client.connection.cluster, client.timeout_s)
         self._jobs: set[asyncio.Task[CommandResult]] = set()
 
     async def run(
@@ -149,8 +146,6 @@ class AsyncCluster(Deployments, AppMethods, DatabaseMethods):
         task.stop_signal, task.retention_ms = "KILL", _SANDBOX_RETENTION_MS
         task.execution_timeout_ms = milliseconds("timeout", timeout)
         task.start_deadline_ms = milliseconds("start_timeout", start_timeout)
-        newer = NewerFields(5, "sandboxes")  # an earlier BBS does not check the cell's features
-        await self._format.require(newer)
         own = await self._own_networks() if internet and not workloads else ()
         restrict_network(task, internet=internet, workloads=workloads, own_networks=own)
         task.name = name

@@ -11,11 +11,9 @@ from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.pushing import PushOptions, push_app
 from diegod.deploy.apps.result import DeployedApp
 from diegod.deploy.apps.targets import push_targets
-from diegod.deploy.compose.compatibility.former_tasks import keep_tasks_during_upgrade
 from diegod.deploy.compose.deployed import active_part, find_project, model_of
 from diegod.deploy.compose.deployment import DeployOptions, deploy_project
 from diegod.deploy.compose.health_wait import wait_until_healthy
-from diegod.deploy.compose.image_versions import ImagePolicy
 from diegod.deploy.compose.removal import remove_services
 from diegod.deploy.compose.selected_project import loaded_model, selected_project
 from diegod.deploy.compose.storage.volume_removal import (
@@ -92,17 +90,11 @@ class Deployments:
         `files`: Compose files, or one directory. The default is the current directory.
         """
         options = DeployOptions(
-            command=CAUSE,
-            strict=strict,
-            remove_orphans=remove_orphans,
-            pull_first=True,
-            newer_images=ImagePolicy.PULLED,
-            start_stopped=True,
+            command=CAUSE, strict=strict, remove_orphans=remove_orphans, pull_first=True
         )
         with self._caller.deploying() as caller:
             model = await loaded_model(caller, _project(files, name, profiles, services))
-            project = selected_project(await keep_tasks_during_upgrade(caller, model))
-            result = await deploy_project(caller, project, options)
+            result = await deploy_project(caller, selected_project(model), options)
             await wait_until_healthy(caller, model.name, model.selected, 0)
         return deployed_services(result.lrps)
 

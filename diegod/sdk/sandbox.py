@@ -18,12 +18,6 @@ from diegod.deploy.forwarding.relay import PortForwarder
 from diegod.deploy.forwarding.target import ForwardTarget
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.waiting.task_follower import cancel_all
-from diegod.models.definitions.features import (
-    BACKGROUND_PROCESSES,
-    FILE_EDITS,
-    cell_features,
-    missing_features_reason,
-)
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds
@@ -32,7 +26,7 @@ from diegod.sdk.connection import ProgramCaller
 from diegod.sdk.definitions import Command, Duration, milliseconds, words_of
 from diegod.sdk.forwards import AsyncForward
 from diegod.sdk.opening import opening
-from diegod.sdk.paths import SandboxPath, path_text, single_file_archive
+from diegod.sdk.paths import SandboxPath, path_text
 from diegod.sdk.results import CommandResult, OutputCollector
 from diegod.sdk.tasks import CAUSE, cancel_task
 from diegod.v1.record_pb2 import Task
@@ -56,7 +50,6 @@ class AsyncSandbox:
         self._client = caller.connected
         self._task = task
         self._guid = task.task_guid
-        self._features: frozenset[str] = frozenset()
         self._forwards: list[AsyncForward] = []
 
     @property
@@ -83,8 +76,6 @@ class AsyncSandbox:
         Its background processes are killed when it exits, unless `keep_background` is set.
         A stream that has a file in `stdout` or `stderr` is written there as it arrives.
         """
-        if keep_background:
-            await self._require(BACKGROUND_PROCESSES)
         program = self._client.exec(
             self._task,
             words_of(command),
@@ -106,8 +97,6 @@ class AsyncSandbox:
         keep_background: bool = False,
     ) -> "AsyncProcess":
         """Start a command that outlives this call. Raises CommandFailedError if it cannot start."""
-        if keep_background:
-            await self._require(BACKGROUND_PROCESSES)
         program = self._client.exec(
             self._task,
             words_of(command),
@@ -128,16 +117,7 @@ class AsyncSandbox:
         It follows links, and an existing file retains its owner and mode. A new one has mode 644.
         """
         path, data = path_text(path), content.encode() if isinstance(content, str) else content
-        if user:
-            await self._require(FILE_EDITS)
-        if why := await self._lacks(FILE_EDITS):
-            self._caller.warn(f"write resets the owner and mode of {path}, because {why}")
-            data = single_file_archive(path, data, mode, self._caller.clock.wall())
-            target = self._client.write_files(self._task, "/" if path.startswith("/") else ".")
-        else:
-            target = self._client.write_file(
-                self._task, path or ".", len(data), mode=mode, user=user
-            )
+        target = self._client.write_file(self._task, path or ".", len(data), mode=mode, user=user)
 
         def send(out: IO[bytes]) -> file_trees.Tally:
             shutil.copyfileobj(io.BytesIO(data), out, _INPUT_BYTES)
@@ -148,8 +128,6 @@ class AsyncSandbox:
 
     async def read(self, path: SandboxPath, *, user: str = "") -> bytes:
         """Return a file's content. Raises an OSError, such as FileNotFoundError."""
-        if user:
-            await self._require(FILE_EDITS)
         path, content, messages = path_text(path), bytearray(), b""
         program = self._client.read_file(self._task, path, user=user)
         async with self._transferring(path), program:
@@ -206,19 +184,6 @@ class AsyncSandbox:
             await self._forwards.pop().close()
         await cancel_task(self._client, self._guid)
         await or_none(self._client.tasks.delete(self._guid, CAUSE))
-
-    async def _lacks(self, feature: str) -> str:
-        """Return why the cell cannot do this, or "". An earlier BBS does not check new features."""
-        if feature not in self._features:
-            async with self._explaining(OutputCollector()):
-                cell = (await self._client.cells.get(self._task.cell_id)).cell
-            self._features = cell_features(cell)
-        why = missing_features_reason(self._features, [feature])
-        return why and f"cell {self._task.cell_id} {why}"
-
-    async def _require(self, feature: str) -> None:
-        if why := await self._lacks(feature):
-            raise DomainError(Reason.UNIMPLEMENTED, why)
 
     async def _finish(
         self,

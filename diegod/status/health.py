@@ -131,7 +131,7 @@ def needs_router(lrp: DesiredLrp) -> bool:
 
 
 def router_problems(ingress: GetIngressReply, *, has_routes: bool) -> Iterator[HealthProblem]:
-    if has_routes and not (ingress.routers or ingress.earlier_router_ids or ingress.is_partial):
+    if has_routes and not (ingress.routers or ingress.is_partial):
         what = "LRPs have routes, but the cluster has no router to serve them"
         command = "diegod config set cell.router true"
         yield HealthProblem("router", "no_router", "routes", what, command=command)

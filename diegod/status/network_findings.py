@@ -3,15 +3,12 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import copy
 
-from diegod.models.definitions.features import PORT_FILTER
 from diegod.models.network.enforcement import (
-    can_confine,
     can_isolate,
     can_isolate_by_default,
     has_joined,
     isolation_obstacle,
 )
-from diegod.models.network.exposure import EXPOSURE_FORMAT, has_public_address
 from diegod.models.network.reachability import AccessPolicy
 from diegod.status.peer_findings import NetworkFinding, named, peer_findings
 from diegod.v1.cluster_pb2 import GetNetworkReply
@@ -19,8 +16,6 @@ from diegod.v1.record_pb2 import Cell, ContainerSubnet, NetworkNode, PeerProblem
 
 HOST_PORTS, ISOLATION = "host ports", "isolation"
 SUBNET_NOT_ROUTED, ADVICE = "subnet_not_routed", "isolation_recommended"
-#: The first cluster format that has a cluster network.
-_NETWORK_FORMAT = 4
 
 
 def network_findings(network: GetNetworkReply, cells: Sequence[Cell]) -> list[NetworkFinding]:
@@ -31,7 +26,6 @@ def network_findings(network: GetNetworkReply, cells: Sequence[Cell]) -> list[Ne
         *_unenforced_isolation(network, cells, nodes),
         *peer_findings((_without_guess(each, absent) for each in network.problems), network.nodes),
         *host_port_findings(network, present),
-        *_unfiltered_cells(network, present, nodes),
     ]
 
 
@@ -45,20 +39,6 @@ def _without_guess(problem: PeerProblem, missing: Collection[str]) -> PeerProble
         problem = copy(problem)
         problem.cause, problem.uses_host_ports = PeerProblem.AGENT_STARTING, False
     return problem
-
-
-def _unfiltered_cells(
-    network: GetNetworkReply, cells: Sequence[Cell], nodes: Mapping[str, NetworkNode]
-) -> Iterator[NetworkFinding]:
-    old = tuple(
-        each.cell_id
-        for each in cells
-        if PORT_FILTER not in each.features
-        and has_public_address(nodes.get(each.cell_id, NetworkNode()).host_addresses)
-    )
-    if old and network.cluster_format >= EXPOSURE_FORMAT:
-        text = f"outsiders can reach all host ports of {named(old)}: an older diegod runs there"
-        yield NetworkFinding(HOST_PORTS, "unfiltered", old, text, "upgrade diegod there")
 
 
 def isolation_advice(network: GetNetworkReply, cells: Sequence[Cell]) -> Iterator[NetworkFinding]:
@@ -86,21 +66,12 @@ def isolation_advice(network: GetNetworkReply, cells: Sequence[Cell]) -> Iterato
 
 def host_port_findings(network: GetNetworkReply, cells: Sequence[Cell]) -> Iterator[NetworkFinding]:
     """Report the cells whose containers are reached through host ports, and why."""
-    if cells and network.cluster_format < _NETWORK_FORMAT:
-        text = (
-            f"all cells use host ports: the cluster network needs cluster format {_NETWORK_FORMAT}"
-        )
-        ids = tuple(cell.cell_id for cell in cells)
-        yield NetworkFinding(HOST_PORTS, "old_format", ids, text, "upgrade every BBS member")
-        return
     nodes = {node.cell_id: node for node in network.nodes}
     has_subnets = any(node.subnets for node in network.nodes)
     alike: dict[tuple[str, str, str], list[str]] = {}
     for cell in cells:
         node = nodes.get(cell.cell_id)
-        if not cell.features:
-            key = ("old_release", "an older version of diegod runs there", "upgrade diegod there")
-        elif node is None or not has_joined(cell, node):
+        if node is None or not has_joined(cell, node):
             key = ("not_joined", "not in the cluster network yet", "run diegod doctor there")
         elif waiting := [each for each in node.subnets if each.subnet != each.allotted]:
             key = (SUBNET_NOT_ROUTED, *_unrouted(cell.cell_id, waiting[0]))
@@ -151,10 +122,3 @@ def _unenforced_isolation(
                 "those that run there can reach isolated domains"
             )
             yield NetworkFinding(ISOLATION, "cannot_isolate", (cell.cell_id,), text, fix, True)
-        elif policy.confined and not can_confine(cell, nodes.get(cell.cell_id)):
-            why, fix = isolation_obstacle(cell, nodes.get(cell.cell_id))
-            text = (
-                f"{cell.cell_id} cannot enforce confinement ({why}). It gets no new workloads of "
-                "confined domains, but those that run there can reach other domains"
-            )
-            yield NetworkFinding(ISOLATION, "cannot_confine", (cell.cell_id,), text, fix, True)

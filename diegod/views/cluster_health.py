@@ -3,10 +3,9 @@
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from diegod.models.errors import DomainError, Reason
+from diegod.models.errors import DomainError
 from diegod.status.health import ClusterHealth
 from diegod.status.network_findings import isolation_advice, network_findings
-from diegod.v1.cluster_pb2 import GetNetworkReply
 from diegod.v1.record_pb2 import Cell
 
 if TYPE_CHECKING:
@@ -23,7 +22,7 @@ async def read_health(client: "Client", cells: Sequence[Cell] | None = None) -> 
     if health.status.cells:
         health.cells = cells or [each.cell for each in await client.cells.list()]
         try:
-            network = health.network = await read_network(client)
+            network = health.network = await client.network()
             advice = isolation_advice(network, health.cells)
             health.findings = [*network_findings(network, health.cells), *advice]
         except DomainError as error:
@@ -34,16 +33,3 @@ async def read_health(client: "Client", cells: Sequence[Cell] | None = None) -> 
         except DomainError as error:
             health.read_errors.append(f"could not read the state of the routers: {error.message}")
     return health
-
-
-async def read_network(client: "Client") -> GetNetworkReply:
-    """Read the network status.
-
-    Return an empty reply if the BBS runs a release without the cluster network.
-    """
-    try:
-        return await client.network()
-    except DomainError as error:
-        if error.reason is not Reason.UNIMPLEMENTED:
-            raise
-        return GetNetworkReply()

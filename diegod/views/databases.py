@@ -21,9 +21,7 @@ _UNKNOWN = "unknown"
 _FAILOVERS_SHOWN = 5
 _TABLES_SHOWN = 10
 _STATE_NOTES = {
-    DatabaseState.UNKNOWN: (
-        "its cell is missing or unreachable, runs an earlier release, or has no current report"
-    ),
+    DatabaseState.UNKNOWN: "its cell is missing or unreachable, or has no current report",
     DatabaseState.REMOVED: "its data is retained",
     DatabaseState.INCOMPLETE: "a command is in progress, or was interrupted and can be repeated",
 }

@@ -41,7 +41,6 @@ _WAITING = (Task.State.Name(Task.PENDING), ActualLrp.State.Name(ActualLrp.UNCLAI
 #: After these errors, the explanation is based on the rows alone.
 _NOT_ASKED = (
     Reason.INVALID_STATE_TRANSITION,  # no brain is active, or it does not answer
-    Reason.UNIMPLEMENTED,
     Reason.UNKNOWN_OUTCOME,
 )
 

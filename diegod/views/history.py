@@ -17,7 +17,7 @@ _NOTICES_MAX = 5
 _BARS, _CHART_WIDTH = "▁▂▃▄▅▆▇█", 48
 _CAUSES = {
     HistoryGap.UNREACHABLE: "is not responding, so its history is missing",
-    HistoryGap.OUTDATED: "records no history. Upgrade it to release 0.5",
+    HistoryGap.OUTDATED: "records no history. Upgrade it",
     HistoryGap.UNREADABLE: "cannot read its history. See history.failed in its log",
 }
 _RESTARTS = {

@@ -77,11 +77,11 @@ def test_the_printed_grant_works_and_the_service_stays_with_its_data(
     page.write_text("one\n")
     volumes = (f"{data}:/data", f"{page}:/page.txt:ro", "/etc/localtime:/etc/localtime")
     file = compose_file(tmp_path, "site", *volumes)
-    rejected = dev.run("deploy", file)
+    rejected = dev.run("compose", "-f", file, "up", "-d")
     assert rejected.status == 4, rejected.shown
     assert dev.run("lrp", "ls", "-d", "site", "-o", "json").records == []
     dev.run(*printed_command(rejected)).succeeded()
-    dev.run("deploy", file).succeeded()
+    dev.run("compose", "-f", file, "up", "-d").succeeded()
     page.write_text("two\n")
     script = "cat /page.txt; echo kept > /data/row; echo x > /page.txt"
     done = dev.run("exec", "-d", "site", "app/0", "--", "/bin/busybox", "ash", "-c", script)
@@ -113,14 +113,16 @@ def test_a_deployed_copy_of_a_file_remains_until_the_path_is_granted(
 ) -> None:
     settings = tmp_path / "app.conf"
     settings.write_text("local\n")
-    dev.run("lrp", "apply", "-", given=EARLIER.encode()).succeeded()
+    dev.run("apply", "-", given=EARLIER.encode()).succeeded()
     file = compose_file(tmp_path, "old", f"{settings}:/app.conf:ro")
     read = ("exec", "-d", "old", "app/0", "--", "/bin/busybox", "cat", "/app.conf")
-    assert "is copied from this machine" in dev.run("deploy", file).succeeded().err
+    assert (
+        "is copied from this machine" in dev.run("compose", "-f", file, "up", "-d").succeeded().err
+    )
     settings.write_text("changed\n")
     assert dev.run(*read).out == "local\n"
     grant(dev, "old", f"path={settings}:ro")
-    assert "is a path on the cell" in dev.run("deploy", file).succeeded().err
+    assert "is a path on the cell" in dev.run("compose", "-f", file, "up", "-d").succeeded().err
     settings.write_text("live\n")
     assert dev.run(*read).out == "live\n"
     dev.run("lrp", "rm", "-d", "old", "app", "-y").succeeded()

@@ -55,7 +55,7 @@ class Project:
     def deploy(self, *flags: str, **services: str) -> Done:
         lines = (f"  {name}: {{image: 'box:1', {rest}}}\n" for name, rest in services.items())
         self.file.write_text(f"name: {self.name}\nvolumes: {{data: }}\nservices:\n{''.join(lines)}")
-        return self.dev.run("deploy", "-y", *flags, str(self.file))
+        return self.dev.run("compose", "-f", str(self.file), "up", "-d", *flags)
 
     def lrp(self, verb: str, *words: str) -> Done:
         return self.dev.run("lrp", verb, "-d", self.name, *words)
@@ -156,7 +156,7 @@ def test_memory_has_no_limit_unless_the_domain_has_a_quota(project: Project) -> 
     # Not `ulimit`: in runc 1.1.5, a race can change the limit of an exec (runc issue 4195).
     assert project.shell("app", "grep 'open files' /proc/1/limits").split()[3:5] == ["100", "200"]
 
-    project.dev.run("domain", "quota", project.name, "--memory-mb", "2g").succeeded()
+    project.dev.run("domain", "quota", project.name, "--memory", "2g").succeeded()
     rejected = project.lrp("scale", "app", "2")
     assert rejected.status != 0
     assert "has a memory quota" in rejected.err

@@ -47,7 +47,9 @@ class Site:
     def deploy(self, project: str, services: dict[str, object], **top: object) -> Done:
         file = self.terminal.home / f"{project}.json"
         file.write_text(json.dumps({"name": project, "services": services, **top}))
-        return self.terminal.run("deploy", str(file), "-y", timeout_s=120)
+        return self.terminal.run(
+            "compose", "-f", str(file), "up", "-d", "--no-strict", timeout_s=120
+        )
 
     def shell(self, project: str, service: str, script: str) -> Done:
         return self.terminal.run("exec", "-d", project, f"{service}/0", "--", "sh", "-c", script)

@@ -1,7 +1,9 @@
 """`depends_on` and jobs on real containers: updates wait, and the command reports the outcome."""
 
+import re
 import shutil
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import count
 from pathlib import Path
@@ -10,8 +12,7 @@ from typing import Any
 import pytest
 
 from tests.cluster.dev import Dev, dev_cluster
-from tests.cluster.mixed import unpack_release
-from tests.cluster.terminal import Done, Terminal
+from tests.cluster.terminal import Done, Terminal, ended
 from tests.cluster.waiting import until
 from tests.images.packing import run
 
@@ -46,7 +47,7 @@ _MIGRATION = """\
 """
 
 
-def _import_box(dev: Dev, directory: Path, marker: str = "") -> None:
+def import_box(dev: Dev, directory: Path, marker: str = "") -> None:
     (directory / "root/bin").mkdir(parents=True)
     shutil.copy(str(shutil.which("busybox")), directory / "root/bin/busybox")
     for name in ("sh", "cat", "echo", "rm", "sleep", "tee", "test", "touch"):
@@ -60,7 +61,7 @@ def _import_box(dev: Dev, directory: Path, marker: str = "") -> None:
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Dev]:
     with dev_cluster(Terminal(tmp_path_factory.mktemp("o")), "runc", "--cells", "1") as dev:
-        _import_box(dev, tmp_path_factory.mktemp("box"))
+        import_box(dev, tmp_path_factory.mktemp("box"))
         yield dev
 
 
@@ -70,9 +71,32 @@ class Stack:
     name: str
     file: Path
 
-    def deploy(self, services: str, *flags: str) -> Done:
+    def deploy(self, services: str) -> Done:
+        return self.dev.run(*self._up(services), timeout_s=120)
+
+    @contextmanager
+    def deploying(self, services: str, status: int = 0) -> Iterator[None]:
+        """Run `up` in the background. The block starts when the last service, an LRP, is stored."""
+        last = re.findall(r"^  (\w+):", services, re.MULTILINE)[-1]
+
+        def revision() -> object:
+            shown = self.run("lrp", "show", last, "-o", "json")
+            lrp = {} if shown.status else shown.record["desired_lrp"]
+            return lrp.get("definition_revision"), lrp.get("waiting"), lrp.get("version")
+
+        before = revision()
+        with self.dev.terminal.start(*self._up(services)) as process:
+            try:
+                until(f"{last} to be stored", lambda: revision() != before, 60)
+                yield
+                done = ended(process, 120)
+            finally:
+                process.kill()
+        assert done.status == status, done.shown
+
+    def _up(self, services: str) -> tuple[str, ...]:
         self.file.write_text(f"name: {self.name}\n{_COMMON}{services}")
-        return self.dev.run("deploy", str(self.file), *flags, timeout_s=120)
+        return "compose", "-f", str(self.file), "up", "-d"
 
     def run(self, *words: str) -> Done:
         return self.dev.terminal.with_environ(DIEGOD_DOMAIN=self.name).run(*words)
@@ -106,20 +130,18 @@ def _migration(job: int, web: int) -> str:
 
 
 def test_an_update_waits_for_its_job_and_survives_its_failure(stack: Stack) -> None:
-    stack.deploy(_migration(1, 1), "--detach").succeeded()
-    stack.finish_job(0)
-    stack.deploy(_migration(1, 1)).succeeded()
+    with stack.deploying(_migration(1, 1)):
+        stack.finish_job(0)
 
-    stack.deploy(_migration(2, 2), "--detach").succeeded()
-    assert "the new version of web waits for job migrate" in stack.run("lrp", "ps", "web").err
-    assert "waits for its dependencies" in stack.run("explain", "web").succeeded().out
-    old = stack.instance("web")["instance_guid"]
-    stack.shell("web", "touch /dev/shm/crash")
-    until("a restart", lambda: stack.instance("web").get("instance_guid", old) != old, 60)
-    assert stack.version() == "1"
+    with stack.deploying(_migration(2, 2), status=1):
+        assert "the new version of web waits for job migrate" in stack.run("lrp", "ps", "web").err
+        assert "waits for its dependencies" in stack.run("explain", "web").succeeded().out
+        old = stack.instance("web")["instance_guid"]
+        stack.shell("web", "touch /dev/shm/crash")
+        until("a restart", lambda: stack.instance("web").get("instance_guid", old) != old, 60)
+        assert stack.version() == "1"
+        stack.finish_job(7)
 
-    stack.finish_job(7)
-    assert stack.run("lrp", "wait", "web").status == 1
     stack.finish_job(7)
     failed = stack.deploy(_migration(2, 2))
     assert failed.status == 1, failed.shown
@@ -166,17 +188,15 @@ def test_depends_on_conditions_behave_as_in_docker(stack: Stack) -> None:
     def make_healthy(version: int) -> bool:
         return stack.shell("db", f'[ "$V" = {version} ] && touch /dev/shm/up').status == 0
 
-    stack.deploy(_CONDITIONS % {"db": 1}, "--detach").succeeded()
-    early = until("early to start", lambda: stack.instance("early"), 60)
-    assert not stack.instance("late")
-    until("db", lambda: make_healthy(1), 60)
-    stack.run("lrp", "wait", "late").succeeded()
+    with stack.deploying(_CONDITIONS % {"db": 1}):
+        early = until("early to start", lambda: stack.instance("early"), 60)
+        assert not stack.instance("late")
+        until("db", lambda: make_healthy(1), 60)
     late = stack.instance("late")
 
-    stack.deploy(_CONDITIONS % {"db": 2}, "--detach").succeeded()
-    assert "waits for db" in stack.run("lrp", "ps", "late").err
-    until("the new db", lambda: make_healthy(2), 60)
-    stack.run("lrp", "wait", "late").succeeded()
+    with stack.deploying(_CONDITIONS % {"db": 2}):
+        assert "waits for db" in stack.run("lrp", "ps", "late").err
+        until("the new db", lambda: make_healthy(2), 60)
     assert stack.instance("late")["instance_guid"] != late["instance_guid"]
     assert stack.instance("early")["instance_guid"] == early["instance_guid"]
 
@@ -204,47 +224,8 @@ def test_new_image_runs_a_job_again(stack: Stack, tmp_path: Path) -> None:
         return len(stack.run("task", "ls", "-o", "json").succeeded().records)
 
     assert [task_count("succeeded"), task_count("has already succeeded")] == [1, 1]
-    _import_box(stack.dev, tmp_path, marker="new")
+    import_box(stack.dev, tmp_path, marker="new")
     assert [task_count("succeeded"), task_count("has already succeeded")] == [2, 2]
-
-
-@pytest.mark.parametrize("is_deleted", [False, True], ids=["kept", "deleted"])
-def test_an_upgrade_does_not_repeat_an_unchanged_job(
-    stack: Stack, tmp_path: Path, is_deleted: bool
-) -> None:
-    """A job that an earlier release has deployed runs again only when its file changes."""
-    services = """\
-  job: {image: "box:1", command: [cat, /up.sql], volumes: ["./up.sql:/up.sql:ro"]}
-  web:
-    <<: *box
-    command: [sleep, "999"]
-    deploy: {update_config: {monitor: 0s}}
-    depends_on: {job: {condition: service_completed_successfully}}
-"""
-
-    def tasks() -> list[str]:
-        return [each["task_guid"] for each in stack.run("task", "ls", "-o", "json").records]
-
-    def is_stable() -> bool:
-        rollout = stack.run("lrp", "ls", "-o", "json").record.get("rollout", {})
-        return bool(int(rollout.get("stable_definition_revision", 0)))
-
-    (tmp_path / "up.sql").write_text("create table a")
-    unpack_release(3, tmp_path / "release")
-    earlier = stack.dev.terminal.with_environ(PYTHONPATH=str(tmp_path / "release"))
-    stack.file.write_text(f"name: {stack.name}\n{_COMMON}{services}")
-    earlier.run("deploy", str(stack.file), "--detach", "--prefix", stack.name).succeeded()
-    until("a stable version", is_stable, 60)
-    if is_deleted:
-        stack.run("task", "rm", *tasks()).succeeded()
-    before = tasks()
-
-    for _ in range(2):
-        stack.deploy(services, "--prefix", stack.name).succeeded()
-        assert tasks() == before
-    (tmp_path / "up.sql").write_text("create table b")
-    stack.deploy(services, "--prefix", stack.name).succeeded()
-    assert len(tasks()) == len(before) + 1
 
 
 _SPEC = """\

@@ -45,7 +45,8 @@ def dev(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Dev]:
 
 def deploy(dev: Dev, directory: Path, compose: str, *flags: str) -> Done:
     written(directory, {"compose.yaml": compose})
-    return dev.run("deploy", str(directory / "compose.yaml"), *flags, timeout_s=180).succeeded()
+    up = ("compose", "-f", str(directory / "compose.yaml"), "up", "-d", "--no-strict")
+    return dev.run(*up, *flags, timeout_s=180).succeeded()
 
 
 def sh(dev: Dev, domain: str, service: str, script: str) -> str:
@@ -199,7 +200,7 @@ def test_the_build_options_of_a_compose_file_are_applied(
     run("tar", "--create", "--file", str(tmp_path / "context.tar"), "--directory", tools, ".")
     written(tmp_path, {"compose.yaml": BUILDS.format(sleep=SLEEP, url=served)})
     file = str(tmp_path / "compose.yaml")
-    _builder(dev, tmp_path).run("deploy", file, timeout_s=180).succeeded()
+    _builder(dev, tmp_path).run("compose", "-f", file, "up", "-d", timeout_s=180).succeeded()
     for service in ("web", "worker"):
         assert sh(dev, "built", service, "cat /built") == "default hush\n"
     assert sh(dev, "built", "remote", "cat /bin/Other").startswith("FROM scratch")

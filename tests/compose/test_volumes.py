@@ -48,7 +48,8 @@ class Project:
 
     def deploy(self, text: str, *flags: str) -> Done:
         self.file.write_text(text)
-        return self.dev.run("deploy", str(self.file), "-p", self.name, *flags, timeout_s=120)
+        up = ("compose", "-f", str(self.file), "-p", self.name, "up", "-d", "--no-strict")
+        return self.dev.run(*up, *flags, timeout_s=120)
 
     def run(self, *words: str) -> Done:
         return self.dev.run(*words[:2], "-d", self.name, *words[2:], timeout_s=120).succeeded()
@@ -120,7 +121,7 @@ def test_volumes_from_shares_what_a_job_wrote(dev: Dev, tmp_path: Path) -> None:
 
 def test_data_in_a_container_of_an_earlier_release_is_not_deleted(dev: Dev, tmp_path: Path) -> None:
     project = Project(dev, tmp_path, "earlier")
-    project.run("lrp", "run", "db", "--image", "db:1", "--memory-mb", "16", "--", "sleep", "1000")
+    project.run("lrp", "run", "db", "--image", "db:1", "--memory", "16", "--", "sleep", "1000")
     project.sh("db/0", "echo old >/db/data")
     text = f"services: {{db: {{image: 'db:1', {SLEEP}}}}}"
     assert project.deploy(text, "--strict").status == 2
@@ -154,7 +155,7 @@ def test_volumes_are_placed_together_or_the_move_is_printed(dev: Dev, tmp_path: 
     project.deploy(text).succeeded()
     (cell_id,) = {each["folders"][0]["cell_id"] for each in project.volumes()}
     other = "cell-2" if cell_id == "cell-1" else "cell-1"
-    project.run("volume", "create", "split_c", "--size-mb", "1", "--cell", other)
+    project.run("volume", "create", "split_c", "--size", "1", "--cell", other)
     apart = project.deploy(
         text.replace("b: }", "b: , c: }").replace("'a:/a', ", "'a:/a', 'c:/c', ")
     )

@@ -13,7 +13,6 @@ from diegod.deploy.texts import instances_in_order
 from diegod.specs.json_form import json_form
 from diegod.v1.record_pb2 import Task
 from diegod.views.cell_fields import cell_fields
-from diegod.views.cluster_health import read_network
 from diegod.views.records import cell_view, instance_view, task_view
 
 
@@ -35,7 +34,7 @@ async def show(
     async with session.client() as client:
         status = await find(client, ref)
         cell_id = status.cell.cell_id
-        nodes = (await read_network(client)).nodes
+        nodes = (await client.network()).nodes
         node = next((each for each in nodes if each.cell_id == cell_id), None)
         if session.output not in (Output.TABLE, Output.WIDE):
             view = cell_view(now)

@@ -1,1 +1,1 @@
-"""`diegod deploy` and `diegod compose …`: run and manage a Compose project."""
+"""`diegod compose …`: runs and manages a Compose project."""

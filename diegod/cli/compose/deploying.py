@@ -5,7 +5,6 @@ from dataclasses import replace
 
 from diegod.cli.definition.plans import print_plans
 from diegod.cli.lrp.group import print_changed
-from diegod.cli.terminal.errors import DONE, FAILED
 from diegod.cli.terminal.session import Output, Session
 from diegod.deploy.compose.deployment import DeployOptions, deploy_project
 from diegod.specs.compose.project import ComposeProject
@@ -13,16 +12,11 @@ from diegod.specs.compose.project import ComposeProject
 
 async def deploy_and_print(
     session: Session, project: ComposeProject, options: DeployOptions
-) -> int:
-    """Deploy the project, print the result, and return the exit status."""
+) -> None:
     options = replace(options, every_field=session.output is Output.WIDE)
     result = await deploy_project(session, project, options)
-    if result.is_declined:
-        session.say("nothing was stored")
-        return FAILED
     if options.dry_run:
         words = (each for each in session.invocation.arguments if each != "--dry-run")
         print_plans(session, result.plans, shlex.join(["diegod", *words]))
     else:
         print_changed(session, [*result.lrps])
-    return DONE

@@ -1,6 +1,6 @@
 """`diegod compose down`: removes a project's services and, with -v, its volumes."""
 
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -20,9 +20,6 @@ from diegod.deploy.compose.storage.volume_removal import (
     remove_volumes,
     volume_removal,
 )
-
-if TYPE_CHECKING:
-    pass
 
 
 @verb(app, "down")

@@ -21,7 +21,6 @@ from diegod.cli.terminal.verbs import verb
 from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.compose.deployment import DeployOptions, prepare_one_off
 from diegod.deploy.compose.health_wait import wait_until_healthy
-from diegod.deploy.compose.image_versions import ImagePolicy
 from diegod.deploy.compose.selected_project import loaded_model, selected_project
 from diegod.specs.compose.one_off import RunOverrides, healthy_dependencies, one_off_task
 from diegod.world import RandomIds
@@ -101,8 +100,6 @@ async def run(
         build=flags.build,
         pull_first=not flags.build,
         build_missing=True,
-        newer_images=ImagePolicy.PULLED,
-        start_stopped=True,
     )
     own = selected_project(model, [service])
     as_task = partial(one_off_task, overrides=overrides)

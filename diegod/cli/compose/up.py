@@ -22,12 +22,10 @@ from diegod.cli.terminal.log_lines import LogStyle
 from diegod.cli.terminal.output import prefixed
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
-from diegod.deploy.compose.compatibility.former_tasks import keep_tasks_during_upgrade
 from diegod.deploy.compose.control import stop_services
 from diegod.deploy.compose.deployed import deployed_project
 from diegod.deploy.compose.deployment import DeployOptions
 from diegod.deploy.compose.health_wait import wait_until_healthy
-from diegod.deploy.compose.image_versions import ImagePolicy
 from diegod.deploy.compose.logs import prefix_width, project_source
 from diegod.deploy.compose.selected_project import loaded_model, selected_project
 from diegod.deploy.compose.without_docker import commands_without_docker
@@ -93,6 +91,15 @@ class UpFlags:
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="Show the changes without making them.")
     ] = False
+    prefix: Annotated[
+        str | None,
+        typer.Option(
+            "--prefix",
+            metavar="TEXT",
+            help="Add this prefix to each LRP and task name (default: the prefix with which the "
+            "project is deployed). Within the project, services still answer to their plain names.",
+        ),
+    ] = None
 
     def words(self) -> list[str]:
         """Return the flags that apply to any selection of services."""
@@ -103,6 +110,7 @@ class UpFlags:
             "--remove-orphans": self.remove_orphans,
             "--grant": self.grant,
             "--dry-run": self.dry_run,
+            f"--prefix={self.prefix}": self.prefix is not None,
         }
         return [flag for flag, is_set in given.items() if is_set]
 
@@ -154,7 +162,7 @@ async def up(
         diegod compose pull && diegod compose up -d
     """
     model = await loaded_model(session, project.options(services, with_dependencies=not no_deps))
-    selected = selected_project(await keep_tasks_during_upgrade(session, model))
+    selected = selected_project(model)
     _scale(selected, scale or [])
     words = ["-d"] * detach + ["--wait"] * wait + ["-y"] * yes + flags.words()
     words += ["--wait-timeout", f"{math.ceil(wait_timeout)}"] * bool(wait_timeout)
@@ -164,21 +172,21 @@ async def up(
     alternatives = commands_without_docker(model, selected, session.environ, command_line)
     options = DeployOptions(
         command=_COMMAND,
+        prefix=flags.prefix,
         strict=flags.strict,
         remove_orphans=flags.remove_orphans,
         dry_run=flags.dry_run,
         build=flags.build is not False,
         pull_first=flags.build is None,
-        newer_images=ImagePolicy.LATEST if flags.pull is PullPolicy.ALWAYS else ImagePolicy.PULLED,
-        start_stopped=True,
+        pull_always=flags.pull is PullPolicy.ALWAYS,
         force_recreate=(services or model.selected) if flags.force_recreate else (),
         approve=partial(_is_approved, session, flags, asks=not yes),
         alternatives=[*alternatives] if flags.strict else (),
     )
     began_at = session.clock.wall()
-    status = await deploy_and_print(session, selected, options)
-    if status or flags.dry_run:
-        return status
+    await deploy_and_print(session, selected, options)
+    if flags.dry_run:
+        return 0
     if wait:
         await wait_until_healthy(
             session, model.name, model.selected, wait_timeout, model.options.command

@@ -112,10 +112,9 @@ def _network(session: Session) -> list[Row]:
 
 async def _network_rows(session: Session) -> list[Row]:
     from diegod.status.network_findings import network_findings
-    from diegod.views.cluster_health import read_network
 
     async with session.client() as client:
-        network = await read_network(client)
+        network = await client.network()
         cells = [each.cell for each in await client.cells.list()]
     rows = [
         Row(each.about, "LACKING" if each.is_failure else "note", each.text, cure=each.fix)

@@ -36,7 +36,6 @@ from diegod.models.network.services import ZONE, instance_address
 from diegod.models.network.workload_names import guid_of, name_of
 from diegod.v1.definition_pb2 import ContainerOptions
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Task
-from diegod.views.cluster_health import read_network
 from diegod.views.tables import RecordView
 
 if TYPE_CHECKING:
@@ -69,7 +68,7 @@ async def explain_reach(session: Session, client: "Client", subject: Subject, to
     source = await _source(client, subject, own)
     other, destination = await _destination(client, source.scope, target)
     theirs = await _network_owner(client, other)
-    network, cells = await asyncio.gather(read_network(client), client.cells.list())
+    network, cells = await asyncio.gather(client.network(), client.cells.list())
     connection = ReachQuestion(source, destination, port)
     if by_mode := network_mode_check(connection, _network(own), _network(theirs)):
         checks = [by_mode]

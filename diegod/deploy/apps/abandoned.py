@@ -1,9 +1,7 @@
 """Finishes the release of a lost client, if a command locks the app before the brain does that."""
 
-from contextlib import suppress
-
 from diegod.deploy.apps.locked_app import LockedApp
-from diegod.deploy.apps.releasing import REASON_CHARS_MAX, Deployment, is_running
+from diegod.deploy.apps.releasing import REASON_CHARS_MAX
 from diegod.deploy.apps.rollout import wait_for_lrps
 from diegod.deploy.errors import DeployError
 from diegod.models.lifecycle.releases import ReleaseState, release_result
@@ -16,12 +14,7 @@ async def settle_abandoned(app: LockedApp, *, undo: bool) -> None:
     """Complete the rollout, or return to the current release. `undo`: do not try to complete it."""
     app.undone_release = app.lock.app.undone_release
     if (release := app.lock.abandoned_release) is not None:
-        if app.lock.app.HasField("rollout"):
-            reason = (
-                f"{_LOST}, and it was rolled back" if undo else await _await_rollout(app, release)
-            )
-        else:
-            reason = await _repeat_rollout(app, release, undo=undo)
+        reason = f"{_LOST}, and it was rolled back" if undo else await _await_rollout(app, release)
         await app.lock.finish_release(release.number, failure_reason=reason[:REASON_CHARS_MAX])
         app.current, app.undone_release = (app.current, release.number) if reason else (release, 0)
         app.is_changing = False
@@ -43,22 +36,3 @@ async def _await_rollout(app: LockedApp, release: Release) -> str:
         app.detail(error.message)
         return error.message
     return ""
-
-
-async def _repeat_rollout(app: LockedApp, release: Release, *, undo: bool) -> str:
-    """Repeat the rollout from the client. Before cluster format 6, the BBS does not record it."""
-    if not await is_running(app, release):
-        return f"{_LOST} before the rollout"
-    reason = f"{_LOST}, and it was rolled back"
-    if not undo:
-        app.step(f"Resuming release {release.number}, whose client was lost")
-        try:
-            await Deployment(app, release, app.config).roll_out()
-        except DeployError as error:
-            app.detail(reason := error.message)
-        else:
-            return ""
-    with suppress(DeployError):  # the command's own release may repair the app
-        if app.current is not None:
-            await Deployment(app, app.current, release.config).roll_out()
-    return reason

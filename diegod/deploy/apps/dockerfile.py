@@ -22,7 +22,6 @@ from diegod.deploy.checks.capacity import accepts_workloads, fit_task
 from diegod.deploy.checks.grants import settings_of
 from diegod.deploy.errors import DeployError
 from diegod.deploy.images.builder_choice import find_builder
-from diegod.models.definitions import features
 from diegod.models.definitions.backend_choice import backend_of
 from diegod.models.errors import DomainError, Reason
 from diegod.models.settings.grants import BUILDER
@@ -143,13 +142,11 @@ def builder_obstacle(cell: Cell) -> str:
         return "is missing"
     if not accepts_workloads(cell):
         return "accepts no new workloads"
-    if backend := backend_of(cell, "", "docker"):
-        has_namespaces = "user_namespace" not in backend.unsupported_options
-    else:  # a cell of release 0.5 reports only the names
-        has_namespaces = next((x for x in cell.backend.split(", ") if x != "exec"), "") == "runc"
+    backend = backend_of(cell, "", "docker")
+    has_namespaces = backend and "user_namespace" not in backend.unsupported_options
     if "docker" not in cell.rootfs_providers or not has_namespaces:
         return "cannot run images in a user namespace: list the runc backend first"
-    return features.missing_features_reason(features.cell_features(cell), [features.IMAGE_MOUNTS])
+    return ""
 
 
 async def _resolve(

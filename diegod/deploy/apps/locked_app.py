@@ -7,7 +7,6 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepDetail, StepStarted
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
-from diegod.models.definitions.field_formats import APP_SETTINGS
 from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
 from diegod.v1.app_pb2 import AppConfig, Release
@@ -27,7 +26,6 @@ class LockedApp:
     current: Release | None  # the release that serves
     has_waited: bool = False  # for another deployment
     is_changing: bool = False  # its LRPs may differ from the current release
-    has_settings: bool = False  # the cluster supports `APP_SETTINGS`
     undone_release: int = 0  # the release of a lost client that has failed since the last command
 
     @property
@@ -51,10 +49,6 @@ class LockedApp:
                 "variables, secrets and sizes",
             )
         return self.current
-
-    def require_settings(self) -> None:
-        if not self.has_settings:
-            raise DeployError(Reason.RESOURCE_CONFLICT, str(APP_SETTINGS))
 
     def step(self, message: str) -> None:
         self.caller.report(StepStarted(message))

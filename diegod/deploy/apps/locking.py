@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 from diegod.deploy.apps.abandoned import settle_abandoned
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.caller import Caller
+from diegod.deploy.checks.cluster_support import supported_format
 from diegod.deploy.checks.unsaved_data import report_unsaved_data
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app
 from diegod.deploy.lookup.workloads import caller_domain
-from diegod.models.definitions.field_formats import APP_SETTINGS
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.specs.apps.definitions import has_own_image
@@ -37,6 +37,7 @@ async def locked_app(
     `serves`: the current release continues to serve if the command fails. `undo`: the rollout of a
     lost client is undone, instead of awaited.
     """
+    await supported_format(client)
     if not create:
         await find_app(client, name)  # for the hints of its error
     cause = f"diegod {purpose}"
@@ -57,7 +58,6 @@ async def locked_app(
     async with locked as lock:
         client = caller.patient(client)
         app = LockedApp(caller, client, lock, cause, lock.current_release, bool(holders))
-        app.has_settings = (await client.bbs_status()).cluster_format >= APP_SETTINGS.cluster_format
         with _serving_release_reported(app) if serves else nullcontext():
             await settle_abandoned(app, undo=undo)
             if app.current is not None and has_own_image(app.current):  # it can have a VOLUME
@@ -73,7 +73,7 @@ def _serving_release_reported(app: LockedApp) -> Iterator[None]:
         app.caller.note(f"interrupted. {_serving(app)}")
         raise
     except DeployError as error:
-        has_failed_release = app.has_settings and app.lock.app.lock.release
+        has_failed_release = app.lock.app.lock.release
         if error.reason == Reason.INVALID_REQUEST or not (
             app.current or app.is_changing or has_failed_release
         ):
@@ -85,7 +85,7 @@ def _serving_release_reported(app: LockedApp) -> Iterator[None]:
 def _serving(app: LockedApp) -> str:
     if app.is_changing:
         return f"The rollout is incomplete. Check it with: {app.command('show')}"
-    if app.current is None and app.has_settings and app.lock.app.lock.release:
+    if app.current is None and app.lock.app.lock.release:
         return (
             "Nothing was deployed. The next push reuses the flags of this one. To inspect the "
             f"image: {app.command('run')} -- sh"

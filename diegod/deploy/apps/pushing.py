@@ -189,7 +189,7 @@ async def _build_and_deploy(
     definitions = await deployment.check(with_release_command=options.with_release_command)
     if options.commit:
         await app.client.git.review(release.config, definitions)
-    if app.current is None and app.has_settings:  # the next push reuses it if the build fails
+    if app.current is None:  # the next push reuses it if the build fails
         await app.lock.update(draft_config=prepared.config)
     if prepared.source is None:
         release.image = await app.client.images.resolve(from_flag(target.image), domain=app.domain)

@@ -14,11 +14,9 @@ from diegod.deploy.apps.sizing import check_release_task, check_sizes, process_m
 from diegod.deploy.apps.tasks import new_task_guid, run_task
 from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.apps.volumes import check_file_locks, check_volumes, create_volumes
-from diegod.deploy.checks.cluster_support import require_format
 from diegod.deploy.databases.lock_waits import lock_waits_reported
 from diegod.deploy.errors import DeployError, as_deploy_error
 from diegod.deploy.texts import failure_text
-from diegod.models.definitions.field_formats import SCHEDULE_TIMEOUTS
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.release_rules import config_problems
@@ -27,7 +25,6 @@ from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.definitions import has_own_image, lrp_definitions, release_task
 from diegod.specs.apps.live_release import runs_release
 from diegod.specs.apps.process_checks import has_default_checks, start_page_request
-from diegod.specs.apps.retained import has_app_settings
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp
@@ -54,10 +51,6 @@ class Deployment:
         """Return the definitions, or raise DeployError if the cluster would reject them."""
         if problems := [str(each) for each in config_problems("config", self.release.config)]:
             raise DeployError(Reason.INVALID_REQUEST, "nothing was deployed", problems)
-        if has_app_settings(self.release.config):
-            self.app.require_settings()
-        if any(each.timeout_ms for each in self.release.config.schedules):
-            await require_format(self.app.client, SCHEDULE_TIMEOUTS)
         async with self.app.client.cached_reads(self._reads) as cached:
             app = replace(self.app, client=cached)
             present = await app.lrps()
@@ -77,10 +70,7 @@ class Deployment:
         definitions = await self.check(with_release_command=with_release_command)
         present = await self.app.lrps()
         await create_volumes(self.app, self.release.config, definitions, present)
-        if not self.app.has_settings:
-            self.release.config.ClearField("manifest")  # the BBS would not redact its variables
-            self.release.config.ClearField("database_variables")
-        elif not allow_5xx and self.app.current is not None:
+        if not allow_5xx and self.app.current is not None:
             await self._require_working_page(definitions[0], present.get(self.app.name))
         self.release = await self.app.lock.add_release(self.release, replace_settings=True)
         async with self.recorded():
@@ -137,14 +127,13 @@ class Deployment:
         If it stays pending, the cluster or the next deployment finishes it.
         """
         with suppress(DomainError):
-            if self.app.is_changing and await is_running(self.app, self.release):
+            if self.app.is_changing and await _is_running(self.app, self.release):
                 return
             reason = reason[:REASON_CHARS_MAX]
             await self.app.lock.finish_release(self.release.number, failure_reason=reason)
 
     def _reads(self, client: "Client") -> Iterator[Awaitable[object]]:
         """Yield the reads to prefetch for `_definitions`."""
-        yield client.bbs_status()
         yield app_ingress(client, self.app.name, self.app.domain)
         yield process_memory(client, self.release)
 
@@ -193,7 +182,7 @@ def copy_of(release: Release, description: str) -> Release:
     )
 
 
-async def is_running(app: LockedApp, release: Release) -> bool:
+async def _is_running(app: LockedApp, release: Release) -> bool:
     return any(runs_release(each.definition, release) for each in (await app.lrps()).values())
 
 

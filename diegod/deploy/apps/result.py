@@ -106,7 +106,7 @@ async def served_urls(app: LockedApp, web: DesiredLrp) -> list[str]:
 async def _redirect(app: LockedApp, guid: str, ingress: GetIngressReply) -> None:
     """Redirect the routes whose certificates were issued during the deployment.
 
-    Unlike a deferred redirect, this also applies to routers of release 0.5.
+    Unlike a deferred redirect, this one remains while a router has no certificate.
     """
     web = (await app.client.lrps.get(guid)).desired_lrp
     definition = deepcopy(web.definition)

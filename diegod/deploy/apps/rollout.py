@@ -182,7 +182,7 @@ async def _restore(app: LockedApp, names: Sequence[str], before: Mapping[str, De
         for name, lrp in (await app.lrps()).items():
             if name in names and name in before:
                 restored.append(await _restore_lrp(app, lrp, before[name]))
-            elif name in names and app.current is None and app.has_settings:
+            elif name in names and app.current is None:
                 await control_lrp(app, lrp, ControlLrpRequest.STOP)  # its logs remain available
             elif name in names:
                 await remove_lrp(app, lrp)

@@ -4,10 +4,8 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.caller import Caller
-from diegod.deploy.checks.cluster_support import require_format
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app
-from diegod.models.definitions.field_formats import SCHEDULE_TIMEOUTS
 from diegod.models.errors import Reason
 from diegod.models.validation.release_rules import schedule_problems
 from diegod.v1.record_pb2 import AppSchedule, TaskSchedule
@@ -32,8 +30,6 @@ async def set_schedule(
         raise DeployError(Reason.INVALID_REQUEST, "the schedule is invalid", problems)
     async with locked_app(caller, client, name, "app schedule", serves=False) as app:
         app.require_release()
-        app.require_settings()
-        await require_format(client, SCHEDULE_TIMEOUTS if schedule.timeout_ms else None)
         await app.lock.update(set_schedule=schedule)
         return await find_schedule(client, name, schedule.name)
 

@@ -4,10 +4,8 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from diegod.deploy.lookup.workloads import or_none
-from diegod.models.definitions.field_formats import CERTIFIED_REDIRECTS
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.certificate_states import is_covered, is_public
-from diegod.models.network.exposure import EXPOSURE_FORMAT
 from diegod.models.network.host_port import join_host_port
 from diegod.models.network.services import names
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
@@ -26,13 +24,10 @@ _DEFAULT_PORTS = {"http": 80, "https": 443}
 async def app_ingress(client: "Client", app: str, domain: str) -> AppIngress:
     ingress = await client.ingress.get()
     is_taken = domain == DEFAULT_DOMAIN and await _is_foreign_guid(client, app, domain)
-    cluster_format = (await client.bbs_status()).cluster_format
     return AppIngress(
         default_hostname(ingress, app, domain, is_taken=is_taken),
         lambda hostname: has_certificate(ingress, hostname),
         has_router(ingress),
-        has_exposure=cluster_format >= EXPOSURE_FORMAT,
-        can_defer_redirect=cluster_format >= CERTIFIED_REDIRECTS.cluster_format,
     )
 
 
@@ -47,7 +42,7 @@ async def _is_foreign_guid(client: "Client", guid: str, domain: str) -> bool:
 
 
 def has_router(ingress: GetIngressReply) -> bool:
-    return bool(ingress.routers or ingress.earlier_router_ids or ingress.is_partial)
+    return bool(ingress.routers or ingress.is_partial)
 
 
 def default_hostname(ingress: GetIngressReply, app: str, domain: str, *, is_taken: bool) -> str:

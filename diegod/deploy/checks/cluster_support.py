@@ -1,6 +1,6 @@
-"""Checks whether a cluster that is being upgraded supports the names and fields of a definition.
+"""Checks whether the cluster supports the names and fields of a definition.
 
-A BBS of an earlier release would store the new fields and ignore them, so the CLI checks first.
+A BBS of the previous release would store the new fields and ignore them, so the CLI checks first.
 """
 
 from collections.abc import Collection
@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none
-from diegod.models.definitions.field_formats import NewerFields, newer_fields
+from diegod.models.definitions.features import SCOPED_NAMES
+from diegod.models.definitions.field_formats import format_problem, newer_fields
 from diegod.models.errors import DomainError, Reason
-from diegod.models.network.exposure import EXPOSURE_FORMAT
-from diegod.models.network.name_support import cell_obstacle, format_obstacle
 from diegod.models.network.workload_names import guid_of
 from diegod.models.validation.admission import Definition, Work
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -20,25 +19,32 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 
-async def names_obstacle(client: "Client") -> str:
-    """Return why the cluster does not support names per domain yet, or "" if it does."""
-    why = format_obstacle((await client.bbs_status()).cluster_format)
-    return why or cell_obstacle(status.cell for status in await client.cells.list())
+async def supported_format(client: "Client") -> int:
+    """Return the cluster's format. Raise DeployError if the cluster is too old for this client."""
+    cluster_format = (await client.bbs_status()).cluster_format
+    if why := format_problem(cluster_format):
+        raise DeployError(Reason.RESOURCE_CONFLICT, why)
+    return cluster_format
 
 
 async def check_format(client: "Client", definitions: Collection[Definition]) -> None:
     """Raise DeployError if the BBS would ignore a field of these definitions."""
-    await require_format(client, max(filter(None, map(newer_fields, definitions)), default=None))
-
-
-async def require_format(client: "Client", newer: NewerFields | None) -> None:
-    if newer and (await client.bbs_status()).cluster_format < newer.cluster_format:
+    newer = max(filter(None, map(newer_fields, definitions)), default=None)
+    if newer and await supported_format(client) < newer.cluster_format:
         raise DeployError(Reason.RESOURCE_CONFLICT, str(newer))
 
 
-async def has_exposure(client: "Client") -> bool:
-    """Whether the BBS applies `public` and `automatic_hostname`."""
-    return (await client.bbs_status()).cluster_format >= EXPOSURE_FORMAT
+async def names_obstacle(client: "Client") -> str:
+    """Return why the cluster does not support names per domain, or "" if it does.
+
+    A cell lacks them if one of its backends reaches services only through a proxy.
+    """
+    for cell in (status.cell for status in await client.cells.list()):
+        if SCOPED_NAMES not in cell.features:
+            return (
+                f"cell {cell.cell_id} lacks {SCOPED_NAMES}: use other backends there, or remove it"
+            )
+    return ""
 
 
 async def name_conflict(client: "Client", new: Work) -> str:
@@ -61,5 +67,5 @@ async def name_conflict(client: "Client", new: Work) -> str:
         where = f"domain {holder}"
     why = await names_obstacle(client)
     return why and (
-        f"{name} is in {where}, and two domains cannot use the same name yet, because {why}"
+        f"{name} is in {where}, and two domains cannot use the same name, because {why}"
     )

@@ -10,12 +10,12 @@ from diegod.models.definitions.backend_choice import provides
 from diegod.models.definitions.constraints import attributes_of, parse_constraint
 from diegod.models.definitions.rows import lrp_row, schedule_row, task_row
 from diegod.models.definitions.volume_locations import VolumeNeed, place_of
-from diegod.models.errors import DomainError, Reason
+from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.settings.grants import Grant
 from diegod.models.settings.keys import GRANTS
 from diegod.models.settings.needed_grants import NeededGrants, missing_grants, needed_grants
-from diegod.models.settings.table import SETTINGS_FORMAT, SettingsTable, set_command
+from diegod.models.settings.table import SettingsTable, set_command
 from diegod.models.validation.admission import fill_defaults
 from diegod.specs.apply_order import Document
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition, TaskScheduleDefinition
@@ -23,11 +23,6 @@ from diegod.v1.record_pb2 import Cell, PlacementNeeds, Volume
 
 if TYPE_CHECKING:
     from diegod.client import Client
-
-_NOT_YET = (
-    f"grants need cluster format {SETTINGS_FORMAT}: upgrade every BBS member first. Until then, "
-    "list host directories under [cell.volumes.host] in a cell's settings"
-)
 
 
 @dataclass(frozen=True)
@@ -51,7 +46,7 @@ class WantedGrants:
 @dataclass(frozen=True)
 class MissingGrants:
     lines: Sequence[str] = ()  # one for each workload that lacks a grant, then the commands to run
-    wanted: Sequence[WantedGrants] = ()  # empty if the cluster cannot store grants
+    wanted: Sequence[WantedGrants] = ()
 
 
 async def require_grants(
@@ -79,8 +74,6 @@ async def grants_to_add(
     statuses = await client.volumes.list() if any(each.needs.volumes for each in workloads) else ()
     volumes = {status.volume.name: status.volume for status in statuses}
     needs, wanted = _GrantPlan(workloads, cells, volumes, await settings_of(client)).missing()
-    if needs and (await client.bbs_status()).cluster_format < SETTINGS_FORMAT:
-        return MissingGrants([*needs, _NOT_YET])
     commands = [f"an admin can run: {each.command(cli)}" for each in wanted]
     if commands and len(cells) > 1:
         commands.append("if the data or the device is on another cell, change --cell")
@@ -88,13 +81,7 @@ async def grants_to_add(
 
 
 async def settings_of(client: "Client") -> SettingsTable:
-    """Return the cluster-wide settings. A cluster of an earlier release has none."""
-    try:
-        return SettingsTable(await client.settings.list())
-    except DomainError as error:
-        if error.reason is not Reason.UNIMPLEMENTED:
-            raise
-        return SettingsTable()
+    return SettingsTable(await client.settings.list())
 
 
 def _workloads(document: Document) -> Iterator[_Workload]:

@@ -4,9 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
-from diegod.models.definitions.features import CANARY_SHARE
 from diegod.models.errors import DomainError
-from diegod.models.lifecycle.canaries import canary_percent
 from diegod.models.network.route_option_text import OPTION_NAMES
 from diegod.models.network.route_options import (
     PROTECTION,
@@ -36,8 +34,6 @@ async def warn_about_routes(
         for route in latest.http
         if option_fields(route) and same_route(route, after.routes) not in (None, route)
     )
-    if canary_percent(after) is not None:
-        warnings += await _routers_without_shares(client)
     for warning in [*warnings, *await router_warnings(client, latest.http)]:
         caller.warn(f"warning: {warning}")
 
@@ -63,20 +59,6 @@ def _removed_protection(before: DesiredLrp, after: DesiredLrp) -> Iterator[str]:
             yield f"{route_name(old)} is no longer protected by {' and '.join(lost)}"
 
 
-async def _routers_without_shares(client: "Client") -> list[str]:
-    try:
-        ingress = await client.ingress.get()
-    except DomainError as error:  # the command itself has succeeded
-        return [f"cannot check whether the routers support a share for canaries: {error.message}"]
-    reporting = (each for each in ingress.routers if each.is_reporting)
-    lacking = [each.node_id for each in reporting if CANARY_SHARE not in each.features]
-    return [
-        f"router {node_id} runs an earlier release, so it sends each canary as many requests as "
-        "any other instance"
-        for node_id in (*ingress.earlier_router_ids, *lacking)
-    ]
-
-
 async def router_warnings(client: "Client", routes: Sequence[HttpRoute]) -> list[str]:
     """Describe what each router that lacks one of these routes' options does instead."""
     if not any(map(option_fields, routes)):
@@ -89,22 +71,11 @@ async def router_warnings(client: "Client", routes: Sequence[HttpRoute]) -> list
 
 
 def unsupported_option_warnings(ingress: GetIngressReply, routes: Sequence[HttpRoute]) -> list[str]:
-    lacking = [
-        (f"router {node_id} runs an earlier release", [*OPTION_NAMES])
-        for node_id in ingress.earlier_router_ids
-    ]
-    lacking += [
-        (
-            f"an emitter of router {each.node_id} does not support all options",
-            [*each.unsupported_options],
-        )
-        for each in ingress.routers
-    ]
     return [
-        f"{why}, so it {effect}"
-        for why, unsupported in lacking
+        f"an emitter of router {router.node_id} does not support all options, so it {effect}"
+        for router in ingress.routers
         for route in routes
-        if (effect := _effect(route, unsupported))
+        if (effect := _effect(route, router.unsupported_options))
     ]
 
 

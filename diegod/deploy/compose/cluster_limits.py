@@ -1,21 +1,19 @@
-"""Adapts the services' memory limits, restarts and health checks to the cluster.
+"""Adapts the services' memory limits to the cluster.
 
-A service without a memory limit gets one if its domain has a memory quota, or if an earlier release
-deployed it. During an upgrade, the fields that old nodes ignore are replaced.
+A service without a memory limit gets one if its domain has a memory quota, or if release 0.2
+deployed it with one.
 """
 
 from typing import TYPE_CHECKING
 
 from diegod.deploy.compose.deployed import deployed_project, service_of
-from diegod.deploy.documents.job_records import order_obstacle
-from diegod.models.definitions import features
 from diegod.models.definitions.resource_limits import may_exceed_reservation
-from diegod.specs.compose.compatibility.earlier_lifecycle import (
+from diegod.specs.compose.memory import (
+    KEPT_LIMIT_TAG,
     fallback_limit_mb,
-    remove_newer_fields,
+    limit_part,
+    set_fixed_limit,
 )
-from diegod.specs.compose.conversion_report import Conversion
-from diegod.specs.compose.memory import KEPT_LIMIT_TAG, limit_part, set_fixed_limit
 from diegod.specs.compose.project import ComposeProject
 from diegod.specs.compose.service import ComposeService
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -23,31 +21,10 @@ from diegod.v1.definition_pb2 import LrpDefinition
 if TYPE_CHECKING:
     from diegod.client import Client
 
-_FEATURES = (
-    features.EXIT_SUCCESS,
-    features.STATUS_CHECKS,
-    features.SEPARATE_LIMITS,
-    features.NEW_PRIVILEGES,
-)
-
-
-async def upgrade_obstacle(client: "Client") -> str:
-    """Return why the cluster cannot run services as Docker does yet, or "" if it can.
-
-    A brain of an earlier release treats a finished instance as crashed, and fails its update.
-    """
-    if why := await order_obstacle(client):
-        return why
-    for status in await client.cells.list():
-        if why := features.missing_features_reason(features.cell_features(status.cell), _FEATURES):
-            return f"cell {status.cell.cell_id} {why}"
-    return ""
-
 
 async def adapt_to_cluster(client: "Client", project: ComposeProject) -> None:
     deployed = await deployed_project(client, project.name)
     stored = {service_of(each.desired_lrp): each.desired_lrp.definition for each in deployed.lrps}
-    obstacle = await upgrade_obstacle(client)
     has_quota = bool((await client.domains.quota(project.name)).memory_mb)
     for service in project.services:
         before = stored.get(service.name)
@@ -55,23 +32,11 @@ async def adapt_to_cluster(client: "Client", project: ComposeProject) -> None:
             _keep_limit(service, before.memory_mb)
         if has_quota and may_exceed_reservation(service.definition):
             _limit_for_quota(service, project.name)
-        if obstacle and (before is None or not _has_status_check(before)):
-            remove_newer_fields(service.definition)
-            why = (
-                f"has a memory limit of {service.definition.memory_mb} MB, and is restarted after "
-                f"any exit or a failing health check, because {obstacle}"
-                if isinstance(service.definition, LrpDefinition)
-                else f"has a memory limit of {service.definition.memory_mb} MB, because {obstacle}"
-            )
-            service.log.add(service.fields.place, service.path, Conversion.CHANGED, why)
-
-
-def _has_status_check(definition: LrpDefinition) -> bool:
-    return definition.check_definition.HasField("status_check")
 
 
 def _has_earlier_limit(stored: LrpDefinition) -> bool:
-    is_earlier = not _has_status_check(stored) or KEPT_LIMIT_TAG in stored.metric_tags
+    has_status_check = stored.check_definition.HasField("status_check")
+    is_earlier = not has_status_check or KEPT_LIMIT_TAG in stored.metric_tags
     return is_earlier and not may_exceed_reservation(stored)
 
 

@@ -1,4 +1,4 @@
-"""The steps that deploy a Compose project, in their order: prepare, check, confirm, store, wait.
+"""The steps that deploy a Compose project, in their order: prepare, check, store, wait.
 
 Nothing is stored before the project has passed every check. Does not belong here: the code of a
 single step, which gets a module next to this one.
@@ -11,14 +11,15 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
-from diegod.deploy.checks.cluster_support import names_obstacle
+from diegod.deploy.checks.cluster_support import supported_format
 from diegod.deploy.checks.grants import grants_to_add
 from diegod.deploy.compose.cluster_limits import adapt_to_cluster
 from diegod.deploy.compose.compatibility.former_tasks import adopt_former_tasks
 from diegod.deploy.compose.compatibility.newer_options import remove_unsupported_options
-from diegod.deploy.compose.compatibility.terminals import drop_unsupported_terminals
+from diegod.deploy.compose.deployed import deployed_project
 from diegod.deploy.compose.differences import DifferenceReporter
-from diegod.deploy.compose.image_versions import ImagePolicy, choose_images, earlier_builds
+from diegod.deploy.compose.image_versions import choose_images, earlier_builds
+from diegod.deploy.compose.name_prefix import chosen_prefix
 from diegod.deploy.compose.networking.exposed_ports import (
     ask_images,
     keep_exposed,
@@ -30,6 +31,7 @@ from diegod.deploy.compose.networking.network_owners import absent_network_owner
 from diegod.deploy.compose.networking.network_steps import complete_network
 from diegod.deploy.compose.networking.port_conflicts import port_conflicts
 from diegod.deploy.compose.networking.private_ports import close_unpublished_ports, closing_notes
+from diegod.deploy.compose.networking.scoped_names import drop_unsupported_names
 from diegod.deploy.compose.networking.shared_networks import join_networks
 from diegod.deploy.compose.prefetching import completion_reads, planning_reads
 from diegod.deploy.compose.prerequisites import Prerequisites
@@ -60,10 +62,8 @@ from diegod.deploy.events import DeployEvent, DocumentStored
 from diegod.deploy.images.builders import BuiltImage
 from diegod.deploy.waiting.addresses import report_urls, url_reads
 from diegod.deploy.waiting.workloads import wait_for_workloads
-from diegod.models.definitions.features import SCOPED_NAMES, used_by
 from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
-from diegod.models.validation.admission import Work
 from diegod.specs.apply_order import Document, ref_of
 from diegod.specs.compose.assembly import assembled
 from diegod.specs.compose.builds import pull_policy
@@ -80,19 +80,16 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class DeployOptions:
-    command: str = "diegod deploy"  # the cause in the audit log
-    prefix: str = ""
-    strict: bool = False
+    command: str  # the cause in the audit log
+    strict: bool
+    prefix: str | None = None  # of LRP and task names. None: the one that the project has
     remove_orphans: bool = False
     dry_run: bool = False
-    detach: bool = False
     every_field: bool = False  # also report the fields that need no conversion
-    confirm: Callable[[], bool] = lambda: True  # asked after the plan, if something would change
     build: bool = True  # if False, a service with `build` uses the image that was built last
     pull_first: bool = False  # a service with `image` and `build` uses that image if it can
     build_missing: bool = False  # without `build`: build the images that were never built
-    newer_images: ImagePolicy = ImagePolicy.DEPLOYED
-    start_stopped: bool = False  # also start the services that a user has stopped
+    pull_always: bool = False  # resolve each tag again
     force_recreate: Collection[str] = ()  # services to replace even if they have not changed
     #: Receives a line for each missing grant or external volume, and returns whether to add them.
     approve: Callable[[Sequence[str]], bool] | None = None
@@ -124,7 +121,6 @@ class _Changes:
 class ProjectResult:
     plans: Sequence[Plan]
     lrps: Sequence[DesiredLrp] = ()
-    is_declined: bool = False  # `confirm` returned False, so nothing was stored
 
 
 async def deploy_project(
@@ -150,21 +146,17 @@ async def deploy_project(
         deployment.report_plan(changes)
         if options.dry_run:
             return ProjectResult(plans)
-        if not deployment.is_confirmed(changes):
-            return ProjectResult(plans, is_declined=True)
         lrps = await deployment.store(changes, order)
-        if options.start_stopped:
-            lrps = await start_unchanged(
-                caller,
-                client,
-                lrps,
-                changes.plans,
-                order.documents,
-                options.force_recreate,
-                options.command,
-            )
-        if not options.detach:
-            await deployment.wait(lrps, changes, order)
+        lrps = await start_unchanged(
+            caller,
+            client,
+            lrps,
+            changes.plans,
+            order.documents,
+            options.force_recreate,
+            options.command,
+        )
+        await deployment.wait(lrps, changes, order)
     return ProjectResult(plans, lrps)
 
 
@@ -187,7 +179,7 @@ async def prepare_one_off(
         task = as_task(service)
         if service.build in images:
             task.rootfs = f"docker://{images[service.build]}"
-        await add_bindings(caller, client, [task], options.prefix + valid_name(service.name))
+        await add_bindings(caller, client, [task], deployment.prefix + valid_name(service.name))
         changes = await deployment.check([task])
         differences.report()
         await deployment.store_resources(changes)
@@ -214,7 +206,7 @@ async def _needed_builds(
     ]
 
 
-@dataclass(frozen=True)
+@dataclass
 class _Deployment:
     caller: Caller
     client: "Client"
@@ -222,52 +214,54 @@ class _Deployment:
     options: DeployOptions
     built: dict[ImageBuild, tuple[str, BuiltImage]]
     layers: PackedLayers = field(default_factory=dict)
+    prefix: str = ""  # `complete_services` sets it
 
     async def complete_services(self) -> dict[ImageBuild, str]:
         """Complete each `service.definition` with what only the cluster knows. Return the name of
         each build's image. Stores nothing."""
         await self.client.connection.prepare_transfer()
-        reads = partial(completion_reads, self.project, self.options.prefix)
+        reads = partial(completion_reads, self.project, self.options.prefix or "")
         async with self.client.cached_reads(reads) as cached:
             return await self._complete_services(cached)
 
     async def _complete_services(self, client: "Client") -> dict[ImageBuild, str]:
         project = self.project
+        cluster_format = await supported_format(client)
+        deployed = await deployed_project(client, project.name)
+        self.prefix = chosen_prefix(deployed, project.all_services, self.options.prefix)
         names = {build: name for build, (name, _) in self.built.items()}
         if self.options.dry_run or not self.options.build:
-            names = await earlier_builds(client, project) | names
+            names = await earlier_builds(client, project, self.prefix) | names
         await complete_network(client, project)
         await join_networks(client, project)
         self.layers.update(await prepare_local_files(client, project))
-        await drop_unsupported_terminals(client, project)
-        await adapt_host_mounts(client, project, self.options.prefix)
-        await choose_images(self.caller, client, project, self.options.newer_images)
+        await adapt_host_mounts(client, project, self.prefix)
+        await choose_images(self.caller, client, project, pull_always=self.options.pull_always)
         await adapt_to_cluster(client, project)
         reader = ImageVolumeReader(
             self.caller, client, names, self.built, may_pull=not self.options.dry_run
         )
-        await complete_mounts(client, project, reader, self.options.prefix)
-        await pin_localhost_group(client, project, self.options.prefix)
-        await remove_unsupported_options(client, project)
+        await complete_mounts(client, project, reader, self.prefix)
+        await pin_localhost_group(client, project, self.prefix)
+        remove_unsupported_options(project, cluster_format)
         return names
 
     async def plan(self, names: dict[ImageBuild, str]) -> tuple[DeploymentOrder, _Changes]:
         """Plan the changes from a new read, as the cluster may change while images are pulled."""
-        reads = partial(planning_reads, self.project, self.options.prefix)
+        reads = partial(planning_reads, self.project, self.prefix)
         async with self.client.cached_reads(reads) as cached:
             planning = replace(self, client=cached)
-            order = await plan_order(cached, self.project, await planning.prepare(names))
+            documents = await planning.prepare(names)
+            order = await plan_order(cached, self.project, documents, self.options.force_recreate)
             changes = await planning.check(order.documents)
-            await order.report_unordered(cached, changes.plans)
         return order, changes
 
     async def prepare(self, names: dict[ImageBuild, str]) -> list[Document]:
         """Return the documents, completed with what only the cluster knows. Stores nothing."""
-        client, project, prefix = self.client, self.project, self.options.prefix
+        client, project, prefix = self.client, self.project, self.prefix
         await adopt_former_tasks(client, project, names)
         documents = ordered(assembled(project, names, prefix=prefix))
-        scoped_names = await self._has_scoped_names(documents)
-        documents = ordered(assembled(project, names, prefix=prefix, scoped_names=scoped_names))
+        await drop_unsupported_names(self.caller, client, project.name, documents)
         await keep_exposed(client, with_image_ports(documents))
         await keep_routes(client, documents)
         await add_bindings(self.caller, client, documents)
@@ -278,7 +272,7 @@ class _Deployment:
     async def check(self, documents: Sequence[Document]) -> _Changes:
         """Raises DeployError with every reason for which the cluster would reject the documents."""
         client = self.client
-        plans = await plans_of(self.caller, client, documents, starts=self.options.start_stopped)
+        plans = await plans_of(self.caller, client, documents, starts=True)
         obstacles = [each.refusal for each in plans if each.refusal]
         obstacles += await taken_routes(client, documents)
         obstacles += await absent_network_owners(client, documents)
@@ -333,13 +327,6 @@ class _Deployment:
             for line in lines if plan.action is not Action.CREATE else ():
                 report(f"  {line.strip()}")
 
-    def is_confirmed(self, changes: _Changes) -> bool:
-        removes = changes.orphans and self.options.remove_orphans
-        volumes = changes.volumes or changes.volume_updates
-        if removes or volumes or any(each.changes_something for each in changes.plans):
-            return self.options.confirm()
-        return True
-
     async def store_resources(self, changes: _Changes) -> None:
         """Store what the workloads need."""
         caller, client, project = self.caller, self.client, self.project
@@ -385,23 +372,6 @@ class _Deployment:
             await report_unapplied(caller, client, changes.changed)
             # The prefetched addresses are current only if there was no wait.
             await report_urls(caller, client if awaited or order.jobs() else cached, lrps)
-
-    async def _has_scoped_names(self, documents: Sequence[Document]) -> bool:
-        """Whether the project can use scoped names.
-
-        During an upgrade, it is deployed without the fields that old nodes ignore.
-        """
-        why = await names_obstacle(self.client)
-        if not why:
-            return True
-        deployed = await self.client.lrps.list(domain=self.project.name)
-        if any(SCOPED_NAMES in lrp.needs.features for lrp in deployed):
-            return True  # dropping the fields now would remove the separation of its networks
-        if any(SCOPED_NAMES in used_by(each) for each in documents if isinstance(each, Work)):
-            self.caller.note(
-                f"aliases, host names, extra hosts and networks are ignored, because {why}"
-            )
-        return False
 
 
 class _WithoutResults(Caller):

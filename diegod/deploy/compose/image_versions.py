@@ -7,7 +7,6 @@ container, and the next `compose up` uses it.
 
 import re
 from collections.abc import Collection, Iterable
-from enum import Enum
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
@@ -40,19 +39,13 @@ _SCHEME = f"{DOCKER}://"
 _BUILD_TAG = re.compile(r"[0-9a-f]{12}")
 
 
-class ImagePolicy(Enum):
-    DEPLOYED = "deployed"  # a deployed service keeps its digest
-    PULLED = "pulled"  # it gets a version that was pulled or imported since
-    LATEST = "latest"  # each tag is resolved again
-
-
 def has_tag(service: ComposeService) -> bool:
     """Whether the service names its image by a tag, whose meaning can change."""
     return service.build is None and needs_resolving(service.definition.rootfs)
 
 
 async def choose_images(
-    caller: Caller, client: "Client", project: ComposeProject, policy: ImagePolicy
+    caller: Caller, client: "Client", project: ComposeProject, *, pull_always: bool
 ) -> None:
     """Add a digest to the image of each service whose tag is deployed or must be resolved again.
 
@@ -60,7 +53,7 @@ async def choose_images(
     the project's services run. Otherwise a migration could be newer than the app.
     """
     services = [each for each in project.services if has_tag(each)]
-    latest = [x for x in services if policy is ImagePolicy.LATEST or pull_policy(x) == "always"]
+    latest = [x for x in services if pull_always or pull_policy(x) == "always"]
     versions = {
         tag: await caller.patient(client).images.resolve(tag, domain=project.name)
         for tag in sorted({each.definition.rootfs for each in latest})
@@ -68,7 +61,7 @@ async def choose_images(
     if not services:
         return
     deployed = [each.desired_lrp for each in (await deployed_project(client, project.name)).lrps]
-    imported = await client.imported_images.list() if policy is ImagePolicy.PULLED else []
+    imported = await client.imported_images.list() if not pull_always else []
     selected = {each.name for each in services}
     for service in services:
         tag = service.definition.rootfs
@@ -78,7 +71,7 @@ async def choose_images(
             service.definition.rootfs = with_digest(tag, digest)
         elif lrp := _closest(service, selected, deployed):
             pulled = lrp.definition.metric_tags.get(PULLED_TAG, "")
-            is_newer = policy is ImagePolicy.PULLED and is_same_image(pulled, tag)
+            is_newer = is_same_image(pulled, tag)
             service.definition.rootfs = pulled if is_newer else lrp.definition.rootfs
         elif pull_policy(service) == "never":
             await _require_import(client, service)
@@ -109,7 +102,9 @@ def _closest(
     return max(same, key=rank, default=None)
 
 
-async def earlier_builds(client: "Client", project: ComposeProject) -> dict[ImageBuild, str]:
+async def earlier_builds(
+    client: "Client", project: ComposeProject, prefix: str = ""
+) -> dict[ImageBuild, str]:
     """Return the image to use instead of building, for each build that has one in the cluster.
 
     It is the newer of the last build and an image that was imported under the name in the file.
@@ -132,10 +127,11 @@ async def earlier_builds(client: "Client", project: ComposeProject) -> dict[Imag
         if build is None or build not in found or "@" in found[build]:
             continue
         if isinstance(definition, LrpDefinition):
-            lrp = await stored_lrp(client, definition)
+            name = prefix + definition.process_guid
+            lrp = await stored_lrp(client, LrpDefinition(process_guid=name, domain=project.name))
             rootfs = lrp.desired_lrp.definition.rootfs if lrp else ""
         else:
-            rootfs = await last_job_image(client, project.name, service.name)
+            rootfs = await last_job_image(client, project.name, prefix + definition.task_guid)
         if name := rootfs.removeprefix(_SCHEME).partition("@")[0]:
             found[build] = _built_name(build, name) or found[build]
     return found

@@ -10,15 +10,14 @@ from copy import deepcopy
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none, stored_lrp
-from diegod.models.definitions.features import FILE_LAYERS, used_by
-from diegod.models.definitions.image_reference import is_same_image, needs_resolving, without_digest
+from diegod.models.definitions.image_reference import is_same_image, needs_resolving
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.dependencies import has_completed, initial_dependencies
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.admission import fill_defaults
 from diegod.specs.apply_order import Document
-from diegod.specs.compose.compatibility.earlier_jobs import earlier_digests, is_same_job
 from diegod.specs.compose.project import SERVICE_TAG, ComposeProject
 from diegod.specs.compose.service import ComposeService
 from diegod.specs.compose.valid_names import valid_name
@@ -29,9 +28,9 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 #: A job's name, the digest of its definition, and the domain's revision when the run was planned.
-_RUN_NAME = re.compile(r"(?P<job>.+)-(?P<digest>[0-9a-f]{8})(?:-r[0-9]+)?")
+_RUN_NAME = re.compile(r"(?P<job>.+)-[0-9a-f]{8}(?:-r[0-9]+)?")
 
-#: Marks the digest of a run whose local files are not in layers, as during an upgrade.
+#: Ends the digest of a run that was stored while the cluster had nodes of 0.2.
 _INLINE = "+inline"
 
 
@@ -42,16 +41,26 @@ class JobRun:
     previous: Task | None = None  # the run that this one replaces, if it has not completed
 
 
+def job_name_of(run_name: str) -> str:
+    """Return the job that a task of this name is a run of, or ""."""
+    match = _RUN_NAME.fullmatch(run_name)
+    return match["job"] if match else ""
+
+
 async def plan_jobs(
-    client: "Client", project: ComposeProject, documents: Sequence[Document]
+    client: "Client",
+    project: ComposeProject,
+    documents: Sequence[Document],
+    forced: Collection[str],
 ) -> tuple[list[Document], list[JobRun]]:
     """Give each job the name of its run, in the documents and in their dependencies.
 
-    The returned documents omit each successful job whose task was deleted.
+    The returned documents omit each successful job whose task was deleted. `forced` has the
+    services that the user has asked to recreate.
     """
     if not any(isinstance(each, TaskDefinition) for each in documents):
         return list(documents), []
-    planner = _JobPlanner(client, project, documents, await _domain(client, project.name))
+    planner = _JobPlanner(client, project, documents, await _domain(client, project.name), forced)
     runs: dict[str, JobRun] = {}
     planned: list[Document] = []
     for document in documents:  # each follows its dependencies
@@ -76,25 +85,24 @@ async def cancel_replaced_runs(client: "Client", runs: Sequence[JobRun], cause: 
 
 
 async def forget_jobs(
-    client: "Client", project_name: str, services: Collection[str], cause: str
+    client: "Client", project_name: str, names: Collection[str], cause: str
 ) -> None:
-    """Forget the results of these services' jobs, or of all jobs if none is named.
+    """Forget the results of these jobs, or of all jobs if none is named.
 
     Once their tasks are deleted too, the next deployment runs them again.
     """
     domain = await _domain(client, project_name)
-    names = set(map(valid_name, services))
     jobs = [job for job in domain.jobs if not names or job.name in names] if domain else []
     if jobs:
         forgotten = [Job(name=job.name, task=job.task) for job in jobs]
         await client.domains.set_jobs(project_name, forgotten, cause)
 
 
-async def last_job_image(client: "Client", project_name: str, service: str) -> str:
+async def last_job_image(client: "Client", project_name: str, name: str) -> str:
     """Return the image of the job's latest run, or "" if the domain has no record of one."""
     domain = await _domain(client, project_name)
     jobs = domain.jobs if domain else ()
-    return next((job.image for job in jobs if job.name == valid_name(service)), "")
+    return next((job.image for job in jobs if job.name == name), "")
 
 
 async def _domain(client: "Client", name: str) -> Domain | None:
@@ -108,31 +116,29 @@ class _JobPlanner:
     project: ComposeProject
     documents: Sequence[Document]
     domain: Domain | None
+    forced: Collection[str]
 
     async def run_of(self, wanted: TaskDefinition) -> tuple[JobRun, TaskDefinition | None]:
         """Return the job's run, and the definition of its task unless that was deleted."""
         name, _, digest = wanted.task_guid.rpartition("-")
         wanted.rootfs = await self._image(wanted)
-        is_inline = self._service(wanted).local_mounts and FILE_LAYERS not in used_by(wanted)
-        job = Job(name=name, digest=digest + (_INLINE if is_inline else ""), image=wanted.rootfs)
-        recorded = (
-            next((e for e in self.domain.jobs if e.name == name), None) if self.domain else None
-        )
+        job = Job(name=name, digest=digest, image=wanted.rootfs)
+        recorded = self._record(job)
         if recorded is not None:
             task = await or_none(self.client.tasks.get(recorded.task, in_domain=wanted.domain))
-            is_same = self._is_same_recorded(recorded, job, wanted)
-            succeeded = recorded.task if is_same and recorded.succeeded else ""
-            if is_same and not needs_resolving(recorded.image):
-                job.image = recorded.image
         else:
-            task = await self._latest_task(name)
-            is_same = task is not None and self._is_same_unrecorded(task, wanted, digest)
-            succeeded = await self._deleted_earlier_run(name, wanted) if task is None else ""
+            task = await self._unrecorded_task(name)
+        if recorded is None or recorded.digest.endswith(_INLINE):
+            await self._check_earlier_run(name, wanted, recorded, task)
+            recorded = Job()
+        is_same = recorded.digest == digest and _is_same_image(recorded.image, wanted.rootfs)
+        if is_same and not needs_resolving(recorded.image):
+            job.image = recorded.image
         if task is not None and is_same and not task.failed and not _waits_wrongly(task, wanted):
             job.task = name_of(task)
             return JobRun(job, is_new=False), task.definition
-        if task is None and succeeded:
-            job.task, job.succeeded = succeeded, True
+        if task is None and is_same and recorded.succeeded:
+            job.task, job.succeeded = recorded.task, True
             return JobRun(job, is_new=False), None
         if self.domain is not None:  # each deployment changes its revision
             wanted.task_guid += f"-r{self.domain.provenance.revision}"
@@ -163,50 +169,46 @@ class _JobPlanner:
                 raise
             return job.rootfs  # a job that has run needs no registry; a new run reports the error
 
-    async def _latest_task(self, job_name: str) -> Task | None:
-        """Find the latest run of a job that an earlier release, or cluster format 3, has stored."""
-        runs = [
-            task
-            for task in await self.client.tasks.list(domain=self.project.name)
-            if (match := _RUN_NAME.fullmatch(name_of(task))) and match["job"] == job_name
-        ]
+    def _record(self, job: Job) -> Job | None:
+        """Return the job's record. Under another prefix, the digest identifies it."""
+        jobs = self.domain.jobs if self.domain else ()
+        by_digest = next((each for each in jobs if each.digest == job.digest), None)
+        return next((each for each in jobs if each.name == job.name), by_digest)
+
+    async def _unrecorded_task(self, job_name: str) -> Task | None:
+        """Return the latest run of a job that release 0.2 has stored. It recorded no jobs."""
+        tasks = await self.client.tasks.list(domain=self.project.name)
+        runs = [each for each in tasks if job_name_of(name_of(each)) == job_name]
         latest = max(runs, key=lambda task: task.created_at.ToNanoseconds(), default=None)
         return await or_none(self.client.tasks.get(latest.task_guid)) if latest else None
 
-    def _is_same_recorded(self, recorded: Job, job: Job, wanted: TaskDefinition) -> bool:
-        earlier = earlier_digests(self._as_earlier(wanted), wanted.rootfs)
-        digests = {job.digest, *(each + _INLINE for each in earlier)}
-        return recorded.digest in digests and _is_same_image(recorded.image, wanted.rootfs)
-
-    def _is_same_unrecorded(self, task: Task, wanted: TaskDefinition, digest: str) -> bool:
-        if not _is_same_image(task.definition.rootfs, wanted.rootfs):
-            return False
-        match = _RUN_NAME.fullmatch(name_of(task))
-        if match is not None and match["digest"] == digest:
-            return True
-        return is_same_job(task.definition, self._as_earlier(wanted))
-
-    async def _deleted_earlier_run(self, job_name: str, wanted: TaskDefinition) -> str:
-        """Return the name of an identical run that a stable service depends on, or ""."""
-        digests = earlier_digests(self._as_earlier(wanted), wanted.rootfs)
-        names = {f"{job_name}-{digest}" for digest in digests}
-        lrps = await self.client.lrps.list(domain=self.project.name)
-        tag = without_digest(wanted.rootfs)
-        deployed = {each.needs.image for each in lrps if is_same_image(each.needs.image, tag)}
-        if deployed and not any(_is_same_image(each, wanted.rootfs) for each in deployed):
-            return ""  # the services get a newer version of the job's image
-        for lrp in lrps:
-            if not lrp.removing and not initial_dependencies(lrp):
-                for each in lrp.depends_on:
-                    if each.task in names and each.condition == Dependency.SUCCEEDED:
-                        return each.task
-        return ""
-
-    def _as_earlier(self, wanted: TaskDefinition) -> TaskDefinition:
-        """Return the job with the mounts and files that an earlier release would give it."""
+    async def _check_earlier_run(
+        self, job_name: str, wanted: TaskDefinition, recorded: Job | None, task: Task | None
+    ) -> None:
+        """Raise DeployError if the job has a run of release 0.2, whose digest is not comparable."""
+        if task is not None:
+            has_run = not task.failed
+        elif recorded is not None:
+            has_run = recorded.succeeded
+        else:  # the task was deleted, but a service that has started still depends on it
+            has_run = any(
+                job_name_of(each.task) == job_name and each.condition == Dependency.SUCCEEDED
+                for lrp in await self.client.lrps.list(domain=self.project.name)
+                if not lrp.removing and not initial_dependencies(lrp)
+                for each in lrp.depends_on
+            )
         service = self._service(wanted)
-        assert isinstance(service.definition, TaskDefinition)
-        return service.earlier_definition or service.definition
+        if has_run and service.name not in self.forced:
+            options = service.around.options
+            prefix = job_name.removesuffix(valid_name(service.name))
+            # In 0.6, only `deploy` applies a prefix.
+            earlier = f"deploy --prefix {prefix}" if prefix else "compose up -d"
+            raise DeployError(
+                Reason.RESOURCE_CONFLICT,
+                f"nothing was stored: job {service.name} last ran under release 0.2, and might run "
+                f"again. To keep its result, run `diegod {earlier}` once with a client of 0.6. To "
+                f"run it again: {options.command} up -d --force-recreate {service.name}",
+            )
 
     def _service(self, job: TaskDefinition) -> ComposeService:
         name = job.metric_tags[SERVICE_TAG]

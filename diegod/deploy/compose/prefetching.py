@@ -22,7 +22,6 @@ def completion_reads(project: ComposeProject, prefix: str, client: "Client") -> 
     yield deployed_project(client, project.name)
     yield client.tasks.list(domain=project.name)
     yield client.imported_images.list()
-    yield client.brains.lock()
 
 
 def planning_reads(project: ComposeProject, prefix: str, client: "Client") -> Reads:
@@ -30,7 +29,6 @@ def planning_reads(project: ComposeProject, prefix: str, client: "Client") -> Re
     yield client.cells.list()
     yield client.domains.list()
     yield client.volumes.list()
-    yield client.ingress.get()
     yield client.lrps.list(domain=project.name)
     yield client.secrets.list(domain=project.name)
     for service in project.services:

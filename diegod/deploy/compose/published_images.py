@@ -4,14 +4,13 @@ import re
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
+from diegod.deploy.compose.deployed import deployed_project
 from diegod.deploy.compose.image_versions import earlier_builds
-from diegod.deploy.lookup.workloads import stored_lrp
 from diegod.models.definitions.image_reference import is_same_image
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.compose.builds import pull_policy
 from diegod.specs.compose.project import ComposeProject
 from diegod.specs.compose.service import ComposeService
-from diegod.v1.definition_pb2 import LrpDefinition
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -43,8 +42,10 @@ async def _is_available(caller: Caller, client: "Client", service: ComposeServic
     A deployed image always is, so that an outage of the registry does not start a build.
     """
     definition = service.definition
-    found = await stored_lrp(client, definition) if isinstance(definition, LrpDefinition) else None
-    if found and is_same_image(found.desired_lrp.definition.rootfs, definition.rootfs):
+    deployed = (await deployed_project(client, definition.domain)).only([service.name])
+    if any(
+        is_same_image(e.desired_lrp.definition.rootfs, definition.rootfs) for e in deployed.lrps
+    ):
         return True
     try:
         await caller.patient(client).images.resolve(definition.rootfs, domain=definition.domain)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from diegod.database_tools.layout import MEMBERS, REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import image_cells
+from diegod.deploy.checks.cluster_support import supported_format
 from diegod.deploy.databases.configuration import require_member_settings, valid_configuration
 from diegod.deploy.databases.images import engine_image
 from diegod.deploy.databases.member_machines import require_bbs_majority, require_machines
@@ -37,7 +38,6 @@ from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.engines.builtin import DEFAULT_ENGINE
 from diegod.engines.registry import engine_named, installed_engines, why_missing
 from diegod.models.databases.names import NAME_RULE, is_valid_name, secret_name
-from diegod.models.definitions.field_formats import NewerFields
 from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
@@ -59,7 +59,6 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _CAUSE = "diegod db create"
-_NEEDED = NewerFields(6, "databases")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -188,8 +187,7 @@ async def check_new_server(client: "Client", name: str, cell_id: str) -> None:
     if not is_valid_name(name):
         why = f'"{one_line(name)}" is not a valid name for a database: {NAME_RULE}'
         raise DeployError(Reason.INVALID_REQUEST, why)
-    if (await client.bbs_status()).cluster_format < _NEEDED.cluster_format:
-        raise DeployError(Reason.RESOURCE_CONFLICT, str(_NEEDED))
+    await supported_format(client)
     domain = caller_domain(client)
     if other := await or_none(client.lrps.get(name, in_domain=domain)):
         fix = "Wait until it is removed" if other.desired_lrp.removing else "Choose another name"

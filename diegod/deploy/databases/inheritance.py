@@ -12,8 +12,6 @@ from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.replication import member_memory_mb, wants_members
 from diegod.deploy.databases.server import server_memory_mb
 from diegod.deploy.errors import DeployError
-from diegod.models.definitions.field_formats import NewerFields
-from diegod.models.errors import Reason
 from diegod.specs.databases.configuration import merged_configuration
 from diegod.v1.database_pb2 import DatabaseOperation
 
@@ -66,8 +64,6 @@ async def prepare_replacement(
     operation: DatabaseOperation,
 ) -> DatabaseOptions:
     """Check that a replacement fits, and add it to the operation. Raises DeployError."""
-    if not source.is_recorded:
-        raise DeployError(Reason.RESOURCE_CONFLICT, str(NewerFields(7, "--replacement")))
     operation.is_replacement = True
     if wants_members(source.engine, source, 0, options.repository):
         merged = merged_configuration(source.record, options.settings, ())

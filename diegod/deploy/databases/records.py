@@ -18,7 +18,7 @@ from diegod.models.databases.records import (
     set_configuration,
 )
 from diegod.models.databases.servers import is_server
-from diegod.models.errors import DomainError, Reason
+from diegod.models.errors import Reason
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import name_of
@@ -47,8 +47,6 @@ class StoredDatabase:
     volume: VolumeStatus | None = None
     #: None after `db rm`, and before `db create` has finished. Lists omit its definition.
     lrp: DesiredLrp | None = None
-    #: False before cluster format 7. The record is then derived from the parts.
-    is_recorded: bool = True
 
     @property
     def name(self) -> str:
@@ -134,13 +132,13 @@ class StoredDatabase:
 
 
 def databases_of(
-    records: Iterable[Database] | None,
+    records: Iterable[Database],
     secrets: Iterable[Secret],
     volumes: Iterable[VolumeStatus],
     lrps: Iterable[DesiredLrp],
 ) -> Iterator[StoredDatabase]:
-    """Join the records with their parts. Without `records`, derive them."""
-    known = {(each.domain, each.name): each for each in records or ()}
+    """Join the records with their parts. A record that is not listed is derived from them."""
+    known = {(each.domain, each.name): each for each in records}
     stored = {(each.volume.domain, each.volume.name): each for each in volumes}
     servers = {(x.domain, name_of(x)): x for x in lrps if is_server(x, name_of(x))}
     for secret in filter(data_format_of, secrets):
@@ -148,7 +146,7 @@ def databases_of(
         status, lrp = stored.get((secret.domain, volume_name(*key))), servers.get(key)
         parts = StoredParts(secret, status.volume if status else None, lrp)
         record = known.get(key) or new_record(parts)
-        yield StoredDatabase(record, engine_of(record), secret, status, lrp, records is not None)
+        yield StoredDatabase(record, engine_of(record), secret, status, lrp)
 
 
 async def list_databases(
@@ -162,20 +160,11 @@ async def list_databases(
     if not secrets:
         return []
     records, volumes, lrps = await asyncio.gather(
-        _records(client, domain),
+        client.databases.list(domain=domain),
         client.volumes.list(with_databases=with_reports),
         client.lrps.list(domain=domain),
     )
     return list(databases_of(records, secrets, volumes, lrps))
-
-
-async def _records(client: "Client", domain: str) -> list[Database] | None:
-    try:
-        return await client.databases.list(domain=domain)
-    except DomainError as error:
-        if error.reason is not Reason.UNIMPLEMENTED:
-            raise
-        return None
 
 
 async def find_database(
@@ -200,10 +189,8 @@ async def find_database(
 async def update_record(
     client: "Client", database: StoredDatabase, changes: UpdateDatabaseRequest
 ) -> None:
-    """Update the record, unless the cluster has none yet."""
-    if database.is_recorded:
-        changes.domain, changes.name, changes.cause = database.domain, database.name, "diegod db"
-        await client.databases.update(changes)
+    changes.domain, changes.name, changes.cause = database.domain, database.name, "diegod db"
+    await client.databases.update(changes)
 
 
 async def record_operation(

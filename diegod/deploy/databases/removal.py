@@ -13,7 +13,6 @@ from diegod.deploy.documents.volumes import remove_volumes
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.waiting.lrps import wait_until_gone
-from diegod.models.databases.records import MEMORY_KEY
 from diegod.models.errors import Reason
 from diegod.v1.database_pb2 import DatabaseOperation
 
@@ -50,7 +49,6 @@ async def remove_database(
     if database.lrp:
         if not delete_data:
             await save_transactions(caller, client, database)
-            await _retain_memory(client, database, database.lrp.needs.resources.memory_mb)
         await client.lrps.remove(database.lrp.process_guid, _CAUSE)
     found = await or_none(client.lrps.get(database.name, in_domain=database.domain))
     if found and found.desired_lrp.removing:
@@ -65,12 +63,3 @@ async def delete_volume(caller: Caller, client: "Client", database: StoredDataba
     if problems := await remove_volumes(caller, client, volumes, _CAUSE):
         why = f"the server of {database.name} is removed, but not its data"
         raise DeployError(Reason.RESOURCE_CONFLICT, why, problems)
-
-
-async def _retain_memory(client: "Client", database: StoredDatabase, memory_mb: int) -> None:
-    """Store the server's memory for clients and clusters of 0.5, which have no record."""
-    secret, key = database.secret, f"{MEMORY_KEY}{memory_mb}"
-    earlier = [each for each in secret.keys if each.startswith(MEMORY_KEY) and each != key]
-    await client.secrets.set(
-        secret.name, {key: b"1"}, domain=secret.domain, removed_keys=earlier, cause=_CAUSE
-    )

@@ -6,8 +6,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.waiting.jobs import jobs_of
-from diegod.models.lifecycle.dependencies import WAITING_VERSIONS, job_of
-from diegod.models.network.name_support import format_obstacle
+from diegod.models.lifecycle.dependencies import job_of
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs.apply_order import Document
@@ -18,21 +17,6 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _DIGEST_BYTES = 8
-
-
-async def has_job_records(client: "Client") -> bool:
-    """Return whether the cluster retains the results of jobs."""
-    return not format_obstacle((await client.bbs_status()).cluster_format)
-
-
-async def order_obstacle(client: "Client") -> str:
-    """Return why a new version would not wait for its dependencies, or "" if it would."""
-    if why := format_obstacle((await client.bbs_status()).cluster_format):
-        return why
-    lock = await client.brains.lock()
-    if lock.owner.startswith("brain/") and WAITING_VERSIONS not in lock.brain.features:
-        return f"{lock.owner} runs an earlier release: upgrade every brain"
-    return ""
 
 
 async def without_succeeded(
@@ -56,9 +40,8 @@ async def record_jobs(client: "Client", documents: Sequence[Document], cause: st
     by_domain: dict[str, list[Job]] = {}
     for domain, job in _jobs(documents).values():
         by_domain.setdefault(domain, []).append(job)
-    if by_domain and await has_job_records(client):
-        for domain, jobs in by_domain.items():
-            await client.domains.set_jobs(domain, jobs, cause)
+    for domain, jobs in by_domain.items():
+        await client.domains.set_jobs(domain, jobs, cause)
 
 
 def _jobs(documents: Sequence[Document]) -> dict[int, tuple[str, Job]]:

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 async def lrp_plan_of(client: "Client", definition: LrpDefinition, *, starts: bool = False) -> Plan:
-    """Plan `lrp apply` of this definition against the LRP's current state.
+    """Plan this definition against the LRP's current state.
 
     `starts`: the command also starts the LRP if it is stopped.
     """

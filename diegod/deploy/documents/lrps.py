@@ -1,6 +1,5 @@
 """Stores the definition of an LRP, unless someone else has changed it in the meantime."""
 
-from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
@@ -28,7 +27,7 @@ async def store(
     definition: LrpDefinition,
     *,
     at: int | None,
-    cause: str = "diegod lrp apply",
+    cause: str,
     removes_routes: bool = False,
 ) -> DesiredLrp:
     """Store the definition unless the LRP has changed since revision `at`, or since this call.
@@ -42,8 +41,7 @@ async def store(
         found = await reading
     revision = found.desired_lrp.provenance.revision if found else 0
     if at == 0 and revision:
-        why = f"{guid} already exists at revision {revision}, but --at 0 requires a new LRP"
-        raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. Run diegod lrp plan again")
+        raise DeployError(Reason.RESOURCE_CONFLICT, f"LRP {guid} already exists")
     lost = found and not removes_routes and lost_moved_routes(found.desired_lrp, definition.routes)
     if lost:
         raise DeployError(Reason.RESOURCE_CONFLICT, lost)
@@ -97,20 +95,6 @@ def _note_ignored_instances(
             f"{name_of(stored)} is autoscaled, so it has {instances_text(stored.instances)} "
             f"instead of {definition.instances}. To set the number, use diegod lrp scale"
         )
-
-
-async def store_each(
-    caller: Caller, client: "Client", definitions: Sequence[LrpDefinition], *, at: int | None
-) -> list[DesiredLrp]:
-    stored: list[DesiredLrp] = []
-    for each in definitions:
-        try:
-            stored.append(await store(caller, client, each, at=at))
-        except DomainError:
-            report_progress(caller, f"lrp {each.process_guid}", len(stored), len(definitions))
-            raise
-        client = caller.patient(client)
-    return stored
 
 
 def report_progress(caller: Caller, failed: str, done: int, count: int) -> None:

@@ -10,7 +10,6 @@ from diegod.deploy.apps.database_requests import existing_databases, requested_b
 from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.apps.preflight import check_cells_run_images
 from diegod.deploy.caller import Caller
-from diegod.deploy.checks.cluster_support import require_format
 from diegod.deploy.databases.app_roles import grant_role
 from diegod.deploy.databases.records import find_database
 from diegod.deploy.errors import DeployError
@@ -18,7 +17,6 @@ from diegod.deploy.events import StepStarted
 from diegod.deploy.git.host_keys import fingerprint, scan_host_keys
 from diegod.deploy.git.poller import remove_unused_poller, start_poller
 from diegod.deploy.lookup.workloads import or_none
-from diegod.models.definitions.field_formats import COMMIT_STATUSES
 from diegod.models.errors import DomainError, Reason
 from diegod.models.git.remotes import git_server
 from diegod.specs.apps.bindings import BindingRequest
@@ -45,7 +43,6 @@ async def connect_app(
     check = deepcopy(request)
     check.check_only = True
     await client.git.connect(check)
-    await require_format(client, COMMIT_STATUSES if request.statuses.ByteSize() else None)
     is_working = present.branch.deployments and request.remote.url == present.remote.url
     if is_working and request.source.branch not in ("", present.source.branch):
         try:

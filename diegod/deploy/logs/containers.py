@@ -14,7 +14,6 @@ from diegod.deploy.logs.sources import WorkloadLogs
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.texts import instances_in_order
 from diegod.models import limits
-from diegod.models.errors import DomainError, Reason
 from diegod.models.logs.owners import log_owner
 from diegod.models.logs.period import ALL_TIME, LogPeriod
 from diegod.models.timestamps import nanoseconds
@@ -107,21 +106,13 @@ async def _search(client: "Client", found: FoundLogs, selection: LogSelection) -
     source = found.source
     current = [*_current_instances(source)]
     replaced = [each async for each in replaced_instances(client, source, None, selection.period)]
-    try:
-        replies = await client.list_logs(
-            source.domain,
-            lrp_name=source.lrp_name,
-            app=source.app,
-            since=selection.since,
-            until=selection.until,
-        )
-    except DomainError as error:
-        if error.reason is not Reason.UNIMPLEMENTED:
-            raise
-        found.notices.append(f"the cluster runs an earlier release of diegod, {_MAY_LACK}")
-        found.current += current
-        found.replaced += replaced
-        return
+    replies = await client.list_logs(
+        source.domain,
+        lrp_name=source.lrp_name,
+        app=source.app,
+        since=selection.since,
+        until=selection.until,
+    )
     coverage = {reply.cell_id: reply.coverage for reply in replies}
     found.notices += [
         f"cell {cell} {_NOTICES[each]}" for cell, each in coverage.items() if each in _NOTICES

@@ -7,9 +7,7 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.lookup.replica_cells import cells_for_copies
 from diegod.deploy.waiting.drain_progress import Drain, Look
 from diegod.models.definitions.features import REPLICATED_VOLUMES
-from diegod.models.errors import DomainError, Reason
 from diegod.models.replication.directories import is_replicated
-from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from diegod.v1.record_pb2 import Task
 
 if TYPE_CHECKING:
@@ -65,16 +63,7 @@ async def read_drain(client: "Client", cell_id: str) -> Look:
         others,
         going_on,
         shared,
-        await _imported_images(client),
+        await client.imported_images.overview(with_layers=True),
         replicated,
         targets,
     )
-
-
-async def _imported_images(client: "Client") -> ListImportedImagesReply:
-    try:
-        return await client.imported_images.overview(with_layers=True)
-    except DomainError as error:
-        if error.reason is not Reason.UNIMPLEMENTED:  # members of the first release have none
-            raise
-        return ListImportedImagesReply()

@@ -77,11 +77,6 @@ class TaskFollower:
         try:
             logs = self._client.logs(task, follow=True)
             await self._copy_remaining(logs)
-            # A starting agent of release 0.4 ends the stream too early. Before the first chunk,
-            # the connection resumes without reporting an interruption.
-            if logs.was_interrupted or not self._chunks:
-                await self._has_finished.wait()
-                await self._copy_remaining(logs)
             self.is_incomplete = logs.has_gap
         except DomainError as error:
             self.is_incomplete = True

@@ -1,6 +1,6 @@
 """Decides whether a user's request may change a database's server.
 
-A request is judged by its effect, because a client of 0.5 sends the same requests as `diegod lrp`.
+A request is judged by its effect, because `diegod db` sends the same requests as `diegod lrp`.
 """
 
 from collections.abc import Iterator, Sequence

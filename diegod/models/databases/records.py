@@ -1,6 +1,6 @@
 """Creates a database's record from its stored parts, and keeps it consistent with them.
 
-Clients of 0.5 write only the parts, `lrp update` changes the server, and the brain rolls it back.
+Clients write the parts, `lrp update` changes the server, and the brain rolls it back.
 So the record follows the parts, and an operation finishes when they show its result.
 """
 
@@ -24,8 +24,8 @@ from diegod.v1.imported_image_pb2 import ImportedImage
 from diegod.v1.record_pb2 import DesiredLrp, Volume
 from diegod.v1.secret_pb2 import Secret
 
-#: The prefix of a key of the secret, followed by the memory of a removed server. Clients of 0.5
-#: read it instead of the record.
+#: The prefix of a key of the secret, followed by the memory of a removed server. A store of
+#: 0.5 has it instead of a record.
 MEMORY_KEY = "memory."
 DATA_FORMAT = re.compile("[a-z0-9]+-[0-9.]+-debian-[0-9]+")
 _Operation = DatabaseOperation

@@ -106,12 +106,6 @@ def constraints_in(placement: Placement) -> list[str]:
     return [*placement.constraints, *(each.constraint for each in placement.preferences)]
 
 
-def needs_format_7(placement: Placement) -> bool:
-    """Return whether the placement has parameters or `number()`, which an earlier brain lacks."""
-    texts = constraints_in(placement)
-    return bool(placement.parameters) or any(x.lstrip().startswith("number(") for x in texts)
-
-
 def _values(listed: str) -> tuple[str, ...]:
     """Split a list such as `a, b`. Also accept the syntax of other tools: `(a b)`, `["a", "b"]`."""
     if match := _BRACKETED.fullmatch(listed):

@@ -19,7 +19,7 @@ BLOBS_MAX = 512
 ROOT = "."
 #: An unused layer is retained for this long, because the definition that uses it is stored later.
 UNUSED_RETAINED_S = 3600
-#: Starts the line of a container's story that lists skipped changes. `deploy` repeats that line.
+#: Starts the line of a container's story that lists skipped changes. `up` repeats that line.
 NOT_APPLIED = "local changes were not applied"
 #: Files that mark their directory as a database: PostgreSQL, MySQL, MariaDB, MongoDB, LevelDB and
 #: RocksDB, Elasticsearch, and Redis. A mix of files from two copies would corrupt it.

@@ -163,7 +163,7 @@ def intact_directories(status: VolumeStatus) -> list[VolumeFolder]:
     """
     folders = status.volume.folders
     missing = set(status.absent_cells) - {each.cell_id for each in folders if each.lost}
-    missing.update(status.missing_cells)  # an earlier release does not report this field
+    missing.update(status.missing_cells)
     return [each for each in folders if not each.lost and each.cell_id not in missing]
 
 

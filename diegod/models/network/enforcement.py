@@ -11,8 +11,7 @@ from diegod.v1.record_pb2 import Cell, NetworkNode
 def has_joined(cell: Cell, node: NetworkNode | None) -> bool:
     """Return whether the cell is in the cluster network.
 
-    A cell that was rolled back to a release of cluster format 3 is not in the network. It still has
-    its `NetworkNode` record, but reports no features.
+    A stored row without features is that of a missing cell of release 0.2, which is not.
     """
     return bool(cell.features) and node is not None and not node.HasField("removed_at")
 
@@ -23,6 +22,7 @@ def can_isolate(cell: Cell, node: NetworkNode | None) -> bool:
 
 def can_isolate_by_default(cell: Cell, node: NetworkNode | None) -> bool:
     """Whether the cell enforces the isolation of new domains. Other cells still get workloads."""
+    # For 0.6 only: its cells lack this feature.
     return can_isolate(cell, node) and DEFAULT_ISOLATION in cell.features
 
 
@@ -33,7 +33,7 @@ def can_confine(cell: Cell, node: NetworkNode | None) -> bool:
 def isolation_obstacle(cell: Cell, node: NetworkNode | None) -> tuple[str, str]:
     """Return the reason and the fix for a cell that cannot enforce isolation or confinement."""
     remove = f"remove it: diegod cell drain {cell.cell_id}, then diegod cell rm {cell.cell_id}"
-    if can_isolate(cell, node):
+    if can_isolate(cell, node):  # For 0.6 only: its cells lack the default isolation.
         return "its version of diegod is too old", f"upgrade it, or {remove}"
     if node is not None and has_joined(cell, node):
         fix = "use only the runc or docker backend on it and fix what diegod doctor reports there"
@@ -43,6 +43,4 @@ def isolation_obstacle(cell: Cell, node: NetworkNode | None) -> tuple[str, str]:
             "it is missing, and has not joined the cluster network",
             f"start it with this version of diegod, or remove it: diegod cell rm {cell.cell_id}",
         )
-    if not cell.features:
-        return "it runs an older version of diegod", "upgrade it"
     return "it has not joined the cluster network yet", "run diegod doctor on it if this persists"

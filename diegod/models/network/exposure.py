@@ -9,15 +9,11 @@ definition specifies otherwise.
 from collections.abc import Iterable, Iterator
 from ipaddress import ip_address, ip_network
 
-from google.protobuf.message import Message
-
 from diegod.internal.v1.ring_pb2 import Service
 from diegod.models.network.services import automatic_names
-from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, PortMapping
+from diegod.v1.definition_pb2 import HttpRoute, PortMapping
 from diegod.v1.ingress_pb2 import IngressRouter
 from diegod.v1.record_pb2 import DesiredLrp
-
-EXPOSURE_FORMAT = 5
 
 #: The internet routes none of these. `ipaddress` also lists the ranges for documentation.
 _PRIVATE_NETWORKS = tuple(
@@ -55,24 +51,6 @@ def depends_on_publish_all(lrp: DesiredLrp, *, has_router_domain: bool) -> bool:
         lrp, IngressRouter.UNLESS_PRIVATE
     )
     return (has_open_port and not lrp.needs.host_network) or (has_open_name and has_router_domain)
-
-
-def disables_public_access(definition: Message) -> bool:
-    """Return whether the definition sets `public` or `automatic_hostname` to false.
-
-    In cluster formats before `EXPOSURE_FORMAT`, automatic host ports and host names are always
-    public.
-    """
-    return isinstance(definition, LrpDefinition) and (
-        (definition.HasField("automatic_hostname") and not definition.automatic_hostname)
-        or any(each.HasField("public") and not each.public for each in definition.ports)
-    )
-
-
-def remove_exposure(definition: LrpDefinition) -> None:
-    definition.ClearField("automatic_hostname")
-    for port in definition.ports:
-        port.ClearField("public")
 
 
 def has_public_address(addresses: Iterable[str]) -> bool:

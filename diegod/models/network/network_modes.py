@@ -1,4 +1,4 @@
-"""How `network_mode` affects a definition's ports, and how to remove it for earlier releases."""
+"""How `network_mode` affects a definition's ports."""
 
 from diegod.v1.definition_pb2 import ContainerOptions, LrpDefinition, TaskDefinition
 
@@ -26,12 +26,3 @@ def requested_host_ports(definition: Definition) -> tuple[int, ...]:
     if uses_host_network(definition):
         return tuple(each.container_port for each in definition.ports)
     return tuple(each.host_port for each in definition.ports)
-
-
-def remove_network_mode(definition: Definition) -> None:
-    """Remove `network_mode` and `internal`, which earlier releases do not have."""
-    options = definition.container
-    if options.network_mode or options.internal:
-        options.network_mode, options.network_of, options.internal = options.BRIDGE, "", False
-        if not options.ListFields():
-            definition.ClearField("container")

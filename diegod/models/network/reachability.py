@@ -16,8 +16,6 @@ from diegod.v1.record_pb2 import AllowRule, NetworkPolicy
 #: The network of a workload that names none.
 DEFAULT_NETWORK = "default"
 TCP, UDP = "tcp", "udp"
-#: The first cluster format with networks of other domains, and with `dns_mode`.
-SHARED_NETWORKS_FORMAT = 5
 
 
 class NetworkPort(NamedTuple):

@@ -84,9 +84,6 @@ def grant_denial(cell: Cell, granted: Sequence[Grant], needed: NeededGrants) -> 
     if missing := missing_grants(cell, granted, needed):
         noun = "grant" if len(missing) == 1 else "grants"
         return f"lacks the {noun} {', '.join(map(str, missing))} for domain {needed.domain}"
-    paths = (grant for grant in needed.grants if grant.kind is GrantKind.PATH)
-    if any(not is_listed(cell, grant, needed.domain) for grant in paths):
-        return features.missing_features_reason(features.cell_features(cell), [features.GRANTS])
     return ""
 
 

@@ -13,9 +13,6 @@ from diegod.models.settings.keys import GRANTS, PATH_LOCATIONS
 from diegod.models.settings.needed_grants import NeededGrants, covering, grant_denial, is_listed
 from diegod.v1.record_pb2 import Cell, Setting
 
-#: The cluster format that added settings.
-SETTINGS_FORMAT = 4
-
 
 class SettingsTable:
     def __init__(self, rows: Iterable[Setting] = ()) -> None:

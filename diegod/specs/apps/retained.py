@@ -15,12 +15,6 @@ from diegod.v1.definition_pb2 import LrpDefinition, Routes
 _OF_PROCESS = ("stop_timeout_ms", "update_order", "volumes", "autoscale")
 
 
-def has_app_settings(config: AppConfig) -> bool:
-    """Whether the configuration has a setting that needs cluster format 6."""
-    fields = (field.name for each in (config, *config.processes) for field, _ in each.ListFields())
-    return any(name in (*KEYS, *_OF_PROCESS) for name in fields)
-
-
 def retain_settings(config: AppConfig, current: AppConfig) -> None:
     """Give `config` the settings of `current`: for a rollback, or for an earlier client."""
     for into, source in ((config, current), (config.manifest, current.manifest)):
@@ -35,20 +29,6 @@ def retain_settings(config: AppConfig, current: AppConfig) -> None:
                 process.ClearField(name)  # type: ignore[arg-type]
             values = {field.name: x for field, x in now.ListFields() if field.name in _OF_PROCESS}
             process.MergeFrom(AppProcess(**values))
-
-
-def needs_app_settings(config: AppConfig, current: AppConfig) -> bool:
-    """Whether a client that ignores the app's settings would omit a volume or a protection."""
-    added = {x.type for x in config.processes} - {x.type for x in current.processes}
-    returning = [x.definition for x in current.removed_processes if x.process.type in added]
-    if any(x.volume_mounts or any(map(is_protected, x.routes.http)) for x in returning):
-        return True
-    if added and current.volumes:
-        return True
-    adds_route = {*claims(config.routes)} - {*claims(current.routes)}
-    is_declared = any(map(is_protected, current.route_options))
-    is_known = any(same_route(each, config.routes) for each in current.removed_routes)
-    return bool(adds_route and (is_declared or is_known))
 
 
 def record_removals(

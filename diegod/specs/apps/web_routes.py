@@ -28,8 +28,6 @@ class AppIngress:
     #: Whether the routers have a certificate for a host name. Its route then redirects to HTTPS.
     has_certificate: Callable[[str], bool] = lambda hostname: False
     has_router: bool = True
-    has_exposure: bool = False  # the cluster applies `public` and `automatic_hostname`
-    can_defer_redirect: bool = False  # the cluster accepts `https_redirect_when_certified`
 
 
 def web_routes(
@@ -83,7 +81,7 @@ def set_exposure(
 
     A route's protection is never bypassed, and a value that a user has set is retained.
     """
-    if not ingress.has_exposure or not web.ports:
+    if not web.ports:
         return
     if config.no_route != previous.no_route or not web.HasField("automatic_hostname"):
         web.automatic_hostname = not config.no_route
@@ -102,8 +100,7 @@ def redirect_to_https(routes: Routes, ingress: AppIngress) -> None:
         is_open = not http.HasField("https_redirect") and http.protocol != HttpRoute.TLS
         if is_open and ingress.has_certificate(http.hostname):
             http.https_redirect, is_open = True, False
-        if not is_open or ingress.can_defer_redirect:
-            http.https_redirect_when_certified = is_open
+        http.https_redirect_when_certified = is_open
 
 
 def _each(routes: Routes) -> list[HttpRoute | TcpRoute]:

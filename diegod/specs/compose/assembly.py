@@ -3,13 +3,12 @@
 import hashlib
 from collections.abc import Iterable, Mapping
 from copy import deepcopy
-from typing import TypeVar
 
 from diegod.models.definitions.image_reference import without_digest
 from diegod.models.network.reachability import DEFAULT_NETWORK, is_shared
 from diegod.models.network.workload_names import guid_of
 from diegod.specs.apply_order import Document
-from diegod.specs.compose.compatibility.earlier_lifecycle import remove_newer_fields
+from diegod.specs.compose.memory import fallback_limit_mb, set_fixed_limit
 from diegod.specs.compose.networking.names import add_alias
 from diegod.specs.compose.project import ComposeProject
 from diegod.specs.compose.service import ComposeService, ImageBuild
@@ -20,22 +19,15 @@ from diegod.v1.definition_pb2 import (
     TaskDefinition,
 )
 
-_D = TypeVar("_D", LrpDefinition, TaskDefinition)
-
 _DIGEST_BYTES = 4
 
 
 def assembled(
-    project: ComposeProject,
-    images: Mapping[ImageBuild, str],
-    *,
-    prefix: str = "",
-    scoped_names: bool = True,
+    project: ComposeProject, images: Mapping[ImageBuild, str], *, prefix: str = ""
 ) -> list[Document]:
     """Return the project's documents. `images` has the name of each build.
 
-    `prefix` precedes the name of each service. `scoped_names`: the cluster supports aliases, host
-    names, extra hosts and networks.
+    `prefix` precedes the name of each service.
     """
     definitions: dict[str, LrpDefinition | TaskDefinition] = {}
     for service in project.services:
@@ -43,44 +35,16 @@ def assembled(
         if made.container.network_of:
             made.container.network_of = prefix + made.container.network_of
         if isinstance(made, LrpDefinition):
-            definitions[service.name] = _lrp(made, prefix, scoped_names=scoped_names)
+            name, made.process_guid = made.process_guid, prefix + made.process_guid
+            add_alias(made, name)
+            made.resolve_to_self = True
         else:
-            definitions[service.name] = _task(made, prefix, scoped_names=scoped_names)
+            made.task_guid = f"{prefix}{made.task_guid}-{job_digest(made)}"
+        definitions[service.name] = made
     guids = {name: guid_of(made) for name, made in definitions.items()}
     for name, made in definitions.items():
         made.depends_on.extend(_renamed(each, guids) for each in project.dependencies.get(name, ()))
     return [DomainDefinition(domain=project.name), *definitions.values()]
-
-
-def without_scoped_names(definition: _D) -> _D:
-    """Return a copy without the fields that an earlier release ignores."""
-    plain = deepcopy(definition)
-    plain.hostname = ""
-    del plain.extra_hosts[:], plain.networks[:]
-    if isinstance(plain, LrpDefinition):
-        del plain.aliases[:]
-    return plain
-
-
-def _lrp(lrp: LrpDefinition, prefix: str, *, scoped_names: bool) -> LrpDefinition:
-    name, lrp.process_guid = lrp.process_guid, prefix + lrp.process_guid
-    if not scoped_names:
-        return without_scoped_names(lrp)
-    add_alias(lrp, name)
-    lrp.resolve_to_self = True
-    return lrp
-
-
-def _task(task: TaskDefinition, prefix: str, *, scoped_names: bool) -> TaskDefinition:
-    """Append a digest of the definition to a job's name, so that each definition runs once.
-
-    The digest does not depend on the version of the image, which is compared separately.
-    """
-    unpinned = deepcopy(task)
-    unpinned.rootfs = without_digest(task.rootfs)
-    remove_newer_fields(unpinned)  # a job must not run again after an upgrade or a new quota
-    task.task_guid = f"{prefix}{task.task_guid}-{job_digest(unpinned)}"
-    return task if scoped_names else without_scoped_names(task)
 
 
 def own_networks(networks: Iterable[str]) -> list[str]:
@@ -90,13 +54,20 @@ def own_networks(networks: Iterable[str]) -> list[str]:
 
 
 def job_digest(task: TaskDefinition) -> str:
-    """Return a job's digest.
+    """Return the digest in a job's name, which makes each definition run once.
 
-    It excludes default limits, which vary with the release and the domain's quota.
+    Domains store it, so a change of this function runs every job again. It excludes the version of
+    the image, which is compared separately, and the options for which a job must not run again.
     """
     plain = deepcopy(task)
-    plain.container.ClearField("discard_output")  # a job must not run again for this
-    remove_newer_fields(plain)
+    plain.rootfs = without_digest(task.rootfs)
+    plain.container.ClearField("discard_output")
+    plain.container.ClearField("hard_ulimits")
+    plain.container.ClearField("oom_score_adj")
+    plain.container.ClearField("allow_new_privileges")
+    set_fixed_limit(plain, fallback_limit_mb(plain))  # as a new quota does
+    if not plain.max_pids:
+        plain.ClearField("max_pids")
     plain.networks[:] = own_networks(plain.networks)
     encoded = plain.SerializeToString(deterministic=True)
     return hashlib.blake2b(encoded, digest_size=_DIGEST_BYTES).hexdigest()

@@ -5,9 +5,8 @@ import re
 import stat
 
 from diegod.models import limits
-from diegod.specs.compose.compatibility.earlier_mounts import small_text
 from diegod.specs.compose.files import values
-from diegod.specs.compose.files.machine_files import SourceKind
+from diegod.specs.compose.files.machine_files import SourceKind, small_text
 from diegod.specs.compose.files.parts import (
     ComposeError,
     ComposeMap,

@@ -9,7 +9,7 @@ from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 
 #: The reservation of a service that sets neither a limit nor a reservation.
 RESERVED_MB = 64
-#: The limit of such a service where it must have one, and in earlier releases.
+#: The limit of such a service where it must have one. The digests of jobs contain it.
 FALLBACK_LIMIT_MB = 512
 #: Marks an LRP that keeps the limit that an earlier release gave it.
 KEPT_LIMIT_TAG = "compose.kept_limit"
@@ -51,6 +51,13 @@ def set_fixed_limit(definition: LrpDefinition | TaskDefinition, limit_mb: int) -
     definition.container.ClearField("memory_limit_mb")
     if not definition.container.ByteSize():
         definition.ClearField("container")
+
+
+def fallback_limit_mb(definition: LrpDefinition | TaskDefinition) -> int:
+    """Return the one value that is both the limit and the reservation, where they cannot differ."""
+    if not definition.container.HasField("memory_limit_mb"):
+        return definition.memory_mb
+    return definition.container.memory_limit_mb or max(FALLBACK_LIMIT_MB, definition.memory_mb)
 
 
 def limit_part(service: ComposeService) -> ComposePart | None:

@@ -79,7 +79,6 @@ SERVICE_FIELDS: dict[str, ServiceFieldReader] = {
     **HOST_OPTION_FIELDS,
     **CONFIG_FIELDS,
 }
-_EARLIER_TASK = 'restart is "no", and the cluster has nodes of an earlier release'
 _FIRST = ("image", "build")  # read first, because other readers depend on them
 _TOP = ("services", "volumes", "secrets", "configs", "networks", "name", "version", "include")
 
@@ -127,7 +126,6 @@ class _Project:
         self._whole = model.document
         self._log = model.log
         self._selected = model.selected
-        self._earlier_tasks = model.earlier_tasks
         self._services = model.section("services")
         parts = {
             kind: model.section(kind) for kind in ("volumes", "configs", "secrets", "networks")
@@ -152,10 +150,8 @@ class _Project:
             with self._log.refusing(self._services.keys[name], f"services.{name}"):
                 fields[name] = mapping(part)
         order = StartOrder(fields, self._services, self._log)
-        earlier = dict.fromkeys(self._earlier_tasks, _EARLIER_TASK)
         services = {
-            name: self._service(name, each, order.job_reason(name) or earlier.get(name, ""))
-            for name, each in fields.items()
+            name: self._service(name, each, order.job_reason(name)) for name, each in fields.items()
         }
         add_links(services)
         apply_network_modes(services)

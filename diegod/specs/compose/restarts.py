@@ -84,8 +84,8 @@ def _has_failure_action(fields: ComposeMap) -> bool:
     return part is not None
 
 
-def was_task_in_earlier_releases(fields: ComposeMap) -> bool:
-    """Whether releases without finished instances ran a service with these fields as a task."""
+def is_one_shot(fields: ComposeMap) -> bool:
+    """Whether a service has an explicit `restart: "no"`, and does not look like a server."""
     given = fields.get("restart")
     is_never = isinstance(given, ComposeText) and given.text in _NEVER
     return is_never and not _is_server(fields)

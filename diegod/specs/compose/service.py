@@ -87,8 +87,6 @@ class ComposeService:
     around: ComposeSurroundings
     log: ConversionReport
     build: ImageBuild | None = None
-    #: A job's definition with the mounts and files of earlier releases, if those differ.
-    earlier_definition: TaskDefinition | None = None
     volumes: dict[str, ComposeVolume] = field(default_factory=dict)  # that it mounts, by name
     labels: dict[str, str] = field(default_factory=dict)  # of `labels` and `label_file`
     mounts: ServiceMounts = field(default_factory=ServiceMounts)

@@ -75,10 +75,9 @@ def test_status_shows_certificates_and_problems(site, run):
         assert expected in text
 
 
-@pytest.mark.parametrize("reason", [Reason.UNIMPLEMENTED, Reason.UNAVAILABLE])
-def test_routes_are_listed_without_the_reports(site, run, reason):
-    site.calls["IngressService/Get"] = DomainError(reason, "no leader")
+def test_routes_are_listed_without_the_reports(site, run):
+    site.calls["IngressService/Get"] = DomainError(Reason.UNAVAILABLE, "no leader")
     result = run("route", "ls")
     assert (result.status, "shop.test" in result.text) == (0, True)
     assert "CERTIFICATE" not in result.text
-    assert bool(result.err) == (reason is Reason.UNAVAILABLE)
+    assert "no leader" in result.err

@@ -4,7 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from diegod.models.errors import DomainError, Reason
 from diegod.models.network.allow_rules import changed_access
 from diegod.v1.domain_pb2 import (
     DomainStatus,
@@ -103,16 +102,6 @@ def test_a_spec_replaces_the_rules_only_if_it_mentions_them(
     assert (shop.isolated, len(shop.allow_rules)) == (False, 0)
 
 
-def test_an_old_bbs_does_not_ignore_the_isolation_of_a_spec(
-    shop: Domain, cluster: FakeCluster, home: Path, run: Run
-) -> None:
-    cluster.calls["DomainService/SetAccess"] = DomainError(Reason.UNIMPLEMENTED, "no such method")
-    (home / "closed.yaml").write_text(SPEC)
-    result = run("apply", "closed.yaml")
-    assert (result.status, cluster.asked("DomainService/Upsert")) == (4, [])
-    assert "upgrade every BBS member" in result.err
-
-
 def test_confinement_changes_only_with_its_flag(shop: Domain, run: Run) -> None:
     assert "is confined" in run("domain", "isolate", "shop", "--confine").err
     assert "yes, confined" in run("domain", "ls").text
@@ -121,8 +110,3 @@ def test_confinement_changes_only_with_its_flag(shop: Domain, run: Run) -> None:
     assert (shop.isolated, shop.confined) == (False, True)
     run("domain", "isolate", "shop", "--no-confine")
     assert (shop.isolated, shop.confined) == (True, False)
-
-
-def test_confine_fails_if_the_bbs_ignores_it(shop: Domain, cluster: FakeCluster, run: Run) -> None:
-    cluster.calls["DomainService/SetAccess"] = SetDomainAccessReply(domain=shop)
-    assert run("domain", "isolate", "shop", "--confine").status != 0

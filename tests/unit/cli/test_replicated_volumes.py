@@ -4,7 +4,6 @@ import pytest
 
 from diegod.cli.terminal.errors import FAILED, NOT_FOUND, REFUSED, USAGE
 from diegod.cli.volume import failover, moving
-from diegod.client import cluster_format
 from diegod.dashboard.replication_rows import replication_row
 from diegod.deploy.waiting import volume_conversion
 from diegod.deploy.waiting.drain_progress import Drain, Look
@@ -33,7 +32,6 @@ def no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(volume_conversion, "_POLL_S", 0)
     monkeypatch.setattr(failover, "_POLL_S", 0)
     monkeypatch.setattr(moving, "_LOOK_EVERY_S", 0)
-    monkeypatch.setattr(cluster_format, "_PAUSES_S", (0,))
 
 
 def serve(cluster: FakeCluster, *states: Volume, present: str = "c1 c2") -> None:
@@ -100,18 +98,6 @@ def test_create_has_a_default_size_and_warns_of_too_few_cells(run: Run, cluster:
 )
 def test_invalid_options_send_nothing(run: Run, cluster: FakeCluster, arguments: str):
     assert (run("volume", *arguments.split()).status, cluster.requests) == (USAGE, [])
-
-
-@pytest.mark.parametrize(("format_number", "creations"), [(3, 0), (4, 1)])
-def test_a_bbs_that_ignores_replicas_is_detected(
-    run: Run, cluster: FakeCluster, format_number: int, creations: int
-):
-    serve(cluster, plain())
-    cluster.calls["ClusterService/GetBbsStatus"].cluster_format = format_number
-    done = run("volume", "create", "data", "--replicas", "2")
-    assert done.status != 0
-    assert "upgrade" in done.err.lower()
-    assert len(cluster.asked("VolumeService/Create")) == creations
 
 
 @pytest.mark.parametrize(

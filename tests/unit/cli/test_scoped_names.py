@@ -4,7 +4,6 @@ import pytest
 
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
-from diegod.v1.cluster_pb2 import GetBbsStatusReply
 from diegod.v1.lrp_pb2 import GetLrpReply, ListLrpsReply, RemoveLrpReply
 from diegod.v1.record_pb2 import DesiredLrp
 from diegod.v1.task_pb2 import ListTasksReply
@@ -86,10 +85,3 @@ def test_a_list_shows_the_domain_and_the_guid_where_a_name_repeats(run):
         ("cache", "shop", "cache-1"),
         ("web", "blog", "-"),
     ]
-
-
-def test_an_old_bbs_is_not_sent_fields_that_it_would_ignore(run, cluster):
-    cluster.calls["ClusterService/GetBbsStatus"] = GetBbsStatusReply(cluster_format=3)
-    result = run("lrp", "run", "kv", "--network", "back", "true")
-    assert (result.status, "upgrade every BBS member" in result.err) == (4, True)
-    assert cluster.asked("LrpService/Desire") == []

@@ -43,7 +43,7 @@ class Member:
     members: list
     real: str = ""
     leader: str = ""
-    is_old: bool = False
+    is_removed: bool = False
     writes: list = field(default_factory=list)
 
     def write(self, caller):
@@ -55,7 +55,7 @@ class Member:
         return GetVersionReply(version=self.name)
 
     async def endpoints(self, request, caller):
-        own = "" if self.is_old else self.recorded
+        own = "" if self.is_removed else self.recorded
         return ListEndpointsReply(endpoints=[m.recorded for m in self.members], own_endpoint=own)
 
     async def transfer(self, request, caller):
@@ -157,8 +157,8 @@ async def test_each_member_answers_for_itself(members, client):
         assert (await chosen.call(VERSION, GetVersionRequest())).version == member.name
 
 
-async def test_an_earlier_release_is_not_used_as_a_relay(members, client):
-    members[1].is_old = True
+async def test_a_removed_member_is_not_used_as_a_relay(members, client):
+    members[1].is_removed = True
     with pytest.raises(DomainError):
         await client.connection.member(members[0].recorded).call(VERSION, GetVersionRequest(), 0.2)
 

@@ -362,9 +362,7 @@ def test_waiting_for_a_stop_fails_if_the_lrp_is_started_again() -> None:
     ending.observe(Change(desired_lrp=stopped), 0.0)
     assert ending.verdict(0.0) == WaitResult(None, "web is stopped")
     ending.observe(Change(verb=Change.CHANGED, desired_lrp=an_lrp_row()), 0.0)
-    assert ending.verdict(0.0) == WaitResult(
-        Reason.FAILED, "web was started again: diegod lrp apply"
-    )
+    assert ending.verdict(0.0) == WaitResult(Reason.FAILED, "web was started again: diegod apply")
 
 
 def test_an_unready_instance_is_awaited_and_its_reason_is_printed_once() -> None:

@@ -33,8 +33,6 @@ class RestartingCell:
     ("streams", "expected"),
     [
         ([[b"1", DOWN]] * 20 + [[b"12"]], (b"12", False)),
-        ([[], [b"12"]], (b"12", False)),
-        ([[b"1", DOWN], [], [b"12"]], (b"12", False)),  # a starting agent of release 0.4
         ([[b"1", DOWN], [DOWN]], (b"1", True)),
     ],
 )

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 async def pin_localhost_group(client: "Client", project: ComposeProject, prefix: str) -> None:
     """Set `placement.cell_id` of these services. Call it when their mounts are complete."""
-    group = [each for each in project.services if each.shares_localhost and _applies(each)]
+    group = [each for each in project.services if each.shares_localhost and _uses_host_ports(each)]
     if not group or machine_count(await client.network()) <= 1:
         return
     volumes = {status.volume.name: status.volume for status in await client.volumes.list()}
@@ -45,11 +45,7 @@ async def pin_localhost_group(client: "Client", project: ComposeProject, prefix:
         each.changed(each.fields.members[key], key, why)
 
 
-def _applies(service: ComposeService) -> bool:
-    """Whether the service still has published ports or the host's network.
-
-    During an upgrade, it is deployed without them.
-    """
+def _uses_host_ports(service: ComposeService) -> bool:
     definition = service.definition
     has_ports = isinstance(definition, LrpDefinition) and bool(definition.published_ports)
     return has_ports or uses_host_network(definition)

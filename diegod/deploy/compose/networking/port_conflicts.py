@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.compose.networking.network_steps import machine_count
 from diegod.models.definitions.rows import lrp_row
-from diegod.models.network.name_support import format_obstacle
 from diegod.models.network.published_ports import (
     PortClaim,
     automatic_range_conflict,
@@ -53,8 +52,6 @@ async def port_conflicts(
     """Return a line for each conflict. `leaving`: the LRPs that the deployment removes."""
     rows = [_row(each) for each in documents if isinstance(each, LrpDefinition)]
     if not any(row.needs.published_ports or row.needs.host_ports or row.routes.tcp for row in rows):
-        return []
-    if format_obstacle((await client.bbs_status()).cluster_format):
         return []
     network = await client.network()
     machines = machine_count(network)

@@ -6,9 +6,7 @@ The ports that the file does not list at all are closed to other domains too.
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from diegod.deploy.checks.cluster_support import has_exposure, names_obstacle
 from diegod.models.definitions.field_formats import INFERRED_PORTS
-from diegod.models.network.exposure import remove_exposure
 from diegod.models.network.network_modes import uses_host_network
 from diegod.specs.apply_order import Document
 from diegod.specs.compose.networking.ports import is_published
@@ -21,18 +19,11 @@ if TYPE_CHECKING:
 
 
 async def close_unpublished_ports(client: "Client", documents: Iterable[Document]) -> None:
-    """Close the unpublished ports.
-
-    Nothing is closed during an upgrade: cells do not know the addresses of nodes of 0.2.
-    """
     lrps = [each for each in documents if isinstance(each, LrpDefinition)]
-    if not await has_exposure(client):
-        for lrp in lrps:
-            remove_exposure(lrp)
-    elif not await names_obstacle(client) and not (await client.ingress.get()).earlier_router_ids:
-        for lrp in (each for each in lrps if not uses_host_network(each)):
-            for port in (each for each in lrp.ports if not is_published(lrp, each)):
-                port.public = False
+    for lrp in (each for each in lrps if not uses_host_network(each)):
+        for port in (each for each in lrp.ports if not is_published(lrp, each)):
+            port.public = False
+    # For 0.6 only: the condition, because its members ignore `inferred`.
     if (await client.bbs_status()).cluster_format >= INFERRED_PORTS.cluster_format:
         for port in (port for lrp in lrps if EXPOSED_TAG in lrp.metric_tags for port in lrp.ports):
             port.inferred = True

@@ -8,10 +8,8 @@ same key, so that joining or leaving never separates the services of one project
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from diegod.models.definitions import features
 from diegod.models.network.reachability import (
     DEFAULT_NETWORK,
-    SHARED_NETWORKS_FORMAT,
     AccessPolicy,
     Scope,
     is_shared,
@@ -33,25 +31,18 @@ async def join_networks(client: "Client", project: ComposeProject) -> None:
     """Change each `service.definition`, and add to the project's log."""
     if not project.services:
         return
-    has_format = (await client.bbs_status()).cluster_format >= SHARED_NETWORKS_FORMAT
-    why = "" if has_format else "a BBS member runs an earlier release"
     for service in project.services:
-        _set_dns_mode(service, why)
+        if isinstance(lrp := service.definition, LrpDefinition):
+            lrp.dns_mode = lrp.dns_mode or LrpDefinition.CONTAINER_NAMES
     declared = project.services[0].around.networks
     names = {key: declared_name(key, mapping(part)) for key, part in declared.members.items()}
     named = [key for key, name in names.items() if name and _members(project, key)]
     if not named:
         return
     lrps = await client.lrps.list()
-    if not any(is_shared(n) for lrp in lrps if lrp.domain == project.name for n in lrp.networks):
-        why = why or await _earlier_cell(client)
-    policy = AccessPolicy((await client.network()).policy) if has_format else None
+    policy = AccessPolicy((await client.network()).policy)
     for key in named:
         place, path = declared.keys[key], f"networks.{key}"
-        if why or policy is None:
-            how = f"the network is not shared with other projects yet, because {why}"
-            project.log.add(place, path, Conversion.LEFT_OUT, how)
-            continue
         with project.log.refusing(place, path):
             external = is_external(declared.members[key])
             network = chosen_network(project.name, names[key], lrps, is_external=external)
@@ -148,26 +139,3 @@ def _members(project: ComposeProject, key: str) -> list[ComposeService]:
         if each.definition.container.network_mode == ContainerOptions.BRIDGE
         and key in (each.definition.networks or [DEFAULT_NETWORK])
     ]
-
-
-def _set_dns_mode(service: ComposeService, obstacle: str) -> None:
-    lrp = service.definition
-    if not isinstance(lrp, LrpDefinition):
-        return
-    if not obstacle:
-        lrp.dns_mode = lrp.dns_mode or LrpDefinition.CONTAINER_NAMES
-    elif lrp.dns_mode:
-        lrp.ClearField("dns_mode")
-        how = f"the name resolves to a virtual IP, because {obstacle}"
-        service.left_out(service.fields.members["deploy"], "deploy.endpoint_mode", how)
-
-
-async def _earlier_cell(client: "Client") -> str:
-    """Describe a cell without shared networks, or return "".
-
-    A service that has its data on such a cell could not start.
-    """
-    for status in await client.cells.list():
-        if features.SHARED_NETWORKS not in features.cell_features(status.cell):
-            return f"cell {status.cell.cell_id} runs an earlier release"
-    return ""

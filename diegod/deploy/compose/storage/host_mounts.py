@@ -1,20 +1,18 @@
 """Adapts a project's absolute bind mounts to the cluster, and reports what each one mounts.
 
-Earlier releases copied a small local text file into the definition, and left out the time zone
-files. A service that has such a copy retains it until the path is granted.
+Release 0.2 copied a small local text file into the definition. A service that has such a copy
+retains it until the path is granted.
 """
 
-from copy import deepcopy
 from typing import TYPE_CHECKING
 
 from diegod.deploy.checks.grants import settings_of
 from diegod.deploy.lookup.workloads import or_none
-from diegod.models.definitions import features
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.network.workload_names import name_of
 from diegod.models.settings.grants import TIME_ZONE_FILES, Grant, GrantKind
 from diegod.models.settings.keys import GRANTS
-from diegod.models.settings.table import SETTINGS_FORMAT, SettingsTable
+from diegod.models.settings.table import SettingsTable
 from diegod.specs.compose.project import ComposeProject
 from diegod.specs.compose.service import ComposeService, HostMount
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
@@ -28,27 +26,22 @@ async def adapt_host_mounts(client: "Client", project: ComposeProject, prefix: s
     services = [service for service in project.services if service.host_mounts]
     if not services:
         return
-    settings, is_upgraded = await settings_of(client), await _is_upgraded(client)
+    settings = await settings_of(client)
     for service in services:
-        if isinstance(service.definition, TaskDefinition):
-            service.earlier_definition = deepcopy(service.earlier_definition or service.definition)
-            for mount in service.host_mounts:
-                _mount_as_earlier(service.earlier_definition, mount)
         has_text = any(mount.local_text is not None for mount in service.host_mounts)
         copies = await _copied_files(client, service, prefix) if has_text else set()
         for mount in service.host_mounts:
             if str(mount.source) not in TIME_ZONE_FILES:
                 is_copy = mount.target in copies and not _is_granted(settings, project.name, mount)
                 _copy_or_report(service, mount, is_copy=is_copy)
-            elif not is_upgraded:
-                _mount_as_earlier(service.definition, mount)
-                why = "the cluster has nodes of an earlier release: set TZ, or upgrade them"
-                service.left_out(mount.part, mount.key, why)
 
 
 def _copy_or_report(service: ComposeService, mount: HostMount, *, is_copy: bool) -> None:
     if is_copy and mount.local_text is not None:
-        _mount_as_earlier(service.definition, mount)
+        definition, text = service.definition, mount.local_text
+        remove_where(definition.volume_mounts, lambda each: each.path == mount.target)
+        mode = "0555" if text.startswith("#!") else "0444"
+        definition.volume_mounted_files.add(path=mount.target, content=text, mode=mode)
         why = (
             f"{mount.source} is copied from this machine and mounted read-only, as in the deployed "
             "version. After an admin grants the path, the cell's file is mounted instead"
@@ -58,25 +51,10 @@ def _copy_or_report(service: ComposeService, mount: HostMount, *, is_copy: bool)
     service.changed(mount.part, mount.key, why)
 
 
-def _mount_as_earlier(definition: LrpDefinition | TaskDefinition, mount: HostMount) -> None:
-    text = mount.local_text
-    if text is not None or str(mount.source) in TIME_ZONE_FILES:
-        remove_where(definition.volume_mounts, lambda each: each.path == mount.target)
-    if text is not None:
-        mode = "0555" if text.startswith("#!") else "0444"
-        definition.volume_mounted_files.add(path=mount.target, content=text, mode=mode)
-
-
 def _is_granted(settings: SettingsTable, domain: str, mount: HostMount) -> bool:
     needed = Grant(GrantKind.PATH, str(mount.source), read_only=True)
     cells = settings.by_cell(GRANTS, domain)
     return any(grant.covers(needed) for cell in cells for grant in settings.granted(domain, cell))
-
-
-async def _is_upgraded(client: "Client") -> bool:
-    if (await client.bbs_status()).cluster_format < SETTINGS_FORMAT:
-        return False
-    return all(features.GRANTS in status.cell.features for status in await client.cells.list())
 
 
 async def _copied_files(client: "Client", service: ComposeService, prefix: str) -> set[str]:

@@ -15,26 +15,22 @@ from diegod.client.file_layers import FileLayer, LayerEntry, LocalTree, PackingE
 from diegod.client.sources.notes import list_paths
 from diegod.client.sources.secret_files import is_own_secret_file
 from diegod.deploy.caller import Caller
-from diegod.deploy.checks.cluster_support import names_obstacle
-from diegod.deploy.compose.compatibility.earlier_cluster import add_earlier_mounts
 from diegod.deploy.compose.selected_project import check_errors
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import present
-from diegod.models.definitions.features import FILE_LAYERS
 from diegod.models.definitions.file_layers import DATABASE_MARKERS, ROOT, layer_references
 from diegod.models.errors import Reason
 from diegod.models.validation.admission import Work
 from diegod.models.validation.mount_rules import clean_path, volume_mounts
 from diegod.specs.apply_order import Document
-from diegod.specs.compose.compatibility.earlier_mounts import with_earlier_mounts
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.project import SERVICE_TAG, ComposeProject
 from diegod.specs.compose.service import ComposeService, ComposeVolume
 from diegod.specs.compose.storage.bind_volumes import DeployedMounts, ServiceMount
 from diegod.specs.compose.storage.host_paths import mount_host_path
 from diegod.specs.compose.storage.mount_plan import FILE_NAME, Upload, plan_mounts
-from diegod.v1.definition_pb2 import MountedFile, TaskDefinition
-from diegod.v1.record_pb2 import DesiredLrp, Volume
+from diegod.v1.definition_pb2 import MountedFile
+from diegod.v1.record_pb2 import Volume
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -49,18 +45,7 @@ async def prepare_local_files(client: "Client", project: ComposeProject) -> Pack
     """Add the local mounts to the services' definitions. Raises DeployError."""
     if not any(service.local_mounts for service in project.services):
         return {}
-    lrps = await client.lrps.list(domain=project.name)
-    deployed = await _deployed_mounts(client, project.name, lrps)
-    for service in project.services:
-        if isinstance(service.definition, TaskDefinition):
-            earlier = with_earlier_mounts(service)
-            assert isinstance(earlier, TaskDefinition)
-            service.earlier_definition = earlier
-    obstacle = await names_obstacle(client)  # the same release added both
-    if obstacle and not any(FILE_LAYERS in lrp.needs.features for lrp in lrps):
-        add_earlier_mounts(project.services, deployed, obstacle)
-        return {}
-    layers = add_local_mounts(project, deployed)
+    layers = add_local_mounts(project, await _deployed_mounts(client, project.name))
     check_errors(project.log, "nothing was stored")
     return layers
 
@@ -122,13 +107,11 @@ def _record_progress(
     report(sent, total)
 
 
-async def _deployed_mounts(
-    client: "Client", domain: str, lrps: Iterable[DesiredLrp]
-) -> DeployedMounts:
+async def _deployed_mounts(client: "Client", domain: str) -> DeployedMounts:
     volumes = [each.volume for each in await client.volumes.list()]
     volumes = [each for each in volumes if each.domain == domain and not each.removing]
     mounts = {}
-    for lrp in lrps:
+    for lrp in await client.lrps.list(domain=domain):
         if reply := await present(client, lrp.process_guid):
             definition = reply.desired_lrp.definition
             for mount in definition.volume_mounts:

@@ -5,7 +5,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from diegod.deploy.checks.unsaved_data import earlier_cells
 from diegod.deploy.compose.storage.image_volumes import ImageVolumeReader, ImageVolumes
 from diegod.deploy.lookup.workloads import stored_lrp
 from diegod.models.definitions.image_volumes import enclosing_volume
@@ -108,23 +107,17 @@ class _Completion:
         own = anonymous_name(service.definition, path, self.prefix)
         stored = self._stored.get(service.name)
         volumes = {each.volume.name: each.volume for each in await self.client.volumes.list()}
-        cells = await earlier_cells(self.client)
-        homes = {each.cell_id for each in volumes[outer].folders} if outer in volumes else set()
         if own in volumes and not volumes[own].removing:
-            cause = "that volume already exists"
-        elif stored and not stored.resolve_to_self:
+            why = f"{path} is not stored in volume {outer} but in {own}, because that volume exists"
+            service.changed(service.fields, "volumes", why)
+            return True
+        if stored and not stored.resolve_to_self:
             return True  # the data is in a container of release 0.2: see `running_data`
-        elif stored and enclosing_volume(stored.volume_mounts, path) and homes - cells - {""}:
-            return False  # a new volume would hide the data that is in the outer one
-        elif cells:
-            cause = f"cell {min(cells)} runs an earlier release"
-        else:
+        is_used = outer in volumes and any(each.cell_id for each in volumes[outer].folders)
+        if not (stored and enclosing_volume(stored.volume_mounts, path) and is_used):
             why = f"the image's VOLUME {path} is stored in volume {outer}, not in an anonymous one"
             service.changed(service.fields, "volumes", why)
-            return False
-        why = f"{path} is not stored in volume {outer} but in {own}, because {cause}"
-        service.changed(service.fields, "volumes", why)
-        return True
+        return False
 
     def _report_unknown(self, service: ComposeService, image: ImageVolumes) -> None:
         stored = self._stored.get(service.name)

@@ -5,6 +5,7 @@ counts against the project's budget, which raises ExpansionError.
 """
 
 import sys
+from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import StrEnum
 from pathlib import Path
@@ -14,6 +15,8 @@ from diegod.specs.compose.files.parts import ComposeError
 from diegod.specs.expansion import ExpansionBudget
 from diegod.specs.files import STDIN
 from diegod.world.text_files import TextError, bounded, decoded, read_bytes
+
+_INLINE_BYTES_MAX = 128 * limits.KIB
 
 
 class SourceKind(StrEnum):
@@ -84,3 +87,12 @@ class MachineFiles:
 
 def _why(path: Path, error: OSError) -> str:
     return f"{path}: {(error.strerror or str(error)).lower()}"
+
+
+def small_text(path: Path) -> str | None:
+    """Return the content of a file if a definition can contain it, or else None."""
+    with suppress(OSError, UnicodeDecodeError):
+        if path.is_file() and path.stat().st_size <= _INLINE_BYTES_MAX:
+            text = path.read_bytes().decode()
+            return None if "\0" in text else text
+    return None

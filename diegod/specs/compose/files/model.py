@@ -49,8 +49,6 @@ class ComposeModel:
     selected: tuple[str, ...] = ()  # of `active`: the named services and their dependencies
     #: Releases before 0.3 derived another name or `${COMPOSE_PROJECT_NAME}` from these files.
     had_other_names: bool = False
-    #: Services that still run as tasks, as in earlier releases, because of an incomplete upgrade.
-    earlier_tasks: frozenset[str] = frozenset()
     #: The Compose files by name, because standard input cannot be read twice.
     texts: dict[str, str] = field(default_factory=dict, repr=False)
 
@@ -68,8 +66,7 @@ def with_options(
     model: ComposeModel, options: ComposeOptions, environment: Mapping[str, str]
 ) -> ComposeModel:
     """Load the same files again, with another selection of services and a new log."""
-    loaded = _load(options, environment, model.texts, is_earlier=False)
-    return replace(loaded, earlier_tasks=model.earlier_tasks)
+    return _load(options, environment, model.texts, is_earlier=False)
 
 
 def with_earlier_names(

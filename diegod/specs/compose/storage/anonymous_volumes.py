@@ -1,6 +1,6 @@
 """Gives a service's anonymous volumes, and those of its image, volumes that keep their data. Pure.
 
-The conversion adds each anonymous volume as an ephemeral mount. `deploy` calls `attach_volumes`
+The conversion adds each anonymous volume as an ephemeral mount. `up` calls `attach_volumes`
 when it knows the image's `VOLUME`s. A volume's name depends only on the project, the service and
 the path, so every deployment finds the same one.
 """

@@ -11,7 +11,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from diegod.models.validation.mount_rules import clean_path
-from diegod.specs.compose.compatibility.earlier_mounts import earlier_volume_name
 from diegod.specs.compose.service import ComposeService, ComposeSurroundings
 from diegod.specs.compose.storage.local_mounts import LocalMount
 from diegod.specs.compose.storage.named_volumes import volume_name
@@ -70,7 +69,7 @@ def choose_volumes(
     if not mounts:
         return {}
     around = mounts[0][0].around
-    earlier = earlier_volumes(mounts, deployed)
+    earlier = _earlier_volumes(mounts, deployed)
     writable = {mount.source for _, mount in mounts if not mount.read_only}
     chosen = {}
     for source, is_file in {mount.source: mount.is_file for _, mount in mounts}.items():
@@ -92,7 +91,7 @@ def choose_volumes(
     return chosen
 
 
-def earlier_volumes(
+def _earlier_volumes(
     mounts: Sequence[ServiceMount], deployed: DeployedMounts
 ) -> dict[Path, BindVolume]:
     """Return the volumes that an earlier release created, by the source that they replace."""
@@ -104,7 +103,7 @@ def earlier_volumes(
     }
     # The service may have been removed, or be a job. Then only the name shows whose volume it is.
     for service, mount in directories:
-        name = earlier_volume_name(service, mount)
+        name = _earlier_volume_name(service, mount)
         is_taken = name in found.values() or name in set(declared_volumes(service.around))
         has_own = bind_volume_name(service.around, mount.source) in deployed.volumes
         if name in deployed.volumes and not (is_taken or has_own):
@@ -126,13 +125,24 @@ def _volume(around: ComposeSurroundings, path: Path, *, is_file: bool) -> BindVo
     return BindVolume(bind_volume_name(around, path, is_file=is_file), path, is_file)
 
 
+def _earlier_volume_name(service: ComposeService, mount: LocalMount) -> str:
+    """Return the name that release 0.2 gave the volume. It must not change.
+
+    Different paths can have the same name, and a named volume can have it too.
+    """
+    directory = service.around.files.path(mount.part.place.folder, ".")
+    source = service.around.files.path(mount.part.place.folder, mount.written)
+    path = source.relative_to(directory) if source.is_relative_to(directory) else source
+    return valid_name(f"{service.around.project}_{path}")
+
+
 def _attached_earlier_volume(
     service: ComposeService, mount: LocalMount, deployed: DeployedMounts
 ) -> str:
     name, around = deployed.mount_of(service, mount).volume, service.around
     if name not in deployed.volumes:
         return ""
-    if name == earlier_volume_name(service, mount):
+    if name == _earlier_volume_name(service, mount):
         return name
     # The name of a path such as ../shared contained the location of the checkout.
     is_of_other_checkout = (

@@ -9,7 +9,7 @@ from pathlib import Path
 from diegod.models.definitions.host_access import is_within
 from diegod.models.settings.grants import TIME_ZONE_FILES
 from diegod.models.validation.mount_rules import clean_path
-from diegod.specs.compose.compatibility.earlier_mounts import small_text
+from diegod.specs.compose.files.machine_files import small_text
 from diegod.specs.compose.files.parts import ComposePart
 from diegod.specs.compose.service import ComposeService, HostMount
 

@@ -1,6 +1,6 @@
 """The details of a service's mounts that are in the Compose file but not in its definition.
 
-`deploy` needs them to complete the mounts once it has read the images and the cluster's volumes.
+`up` needs them to complete the mounts once it has read the images and the cluster's volumes.
 """
 
 from dataclasses import dataclass, field

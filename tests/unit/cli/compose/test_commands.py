@@ -12,7 +12,7 @@ from diegod.v1.image_pb2 import ResolveImageReply
 from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply, ListLrpsReply
 from diegod.v1.record_pb2 import DesiredLrp, Volume
 from diegod.v1.volume_pb2 import ListVolumesReply
-from tests.unit.cli.compose.test_deploy import shop  # noqa: F401 - a fixture
+from tests.unit.cli.compose.test_up import shop  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.usefixtures("shop")
 
@@ -60,20 +60,18 @@ def deployed(cluster, *services):
     cluster.calls["LrpService/Get"] = lambda r: GetLrpReply(desired_lrp=lrp(r.process_guid))
 
 
-@pytest.mark.parametrize("words", [("compose", "up", "-d"), ("deploy", "--strict")])
-def test_a_breaking_difference_is_rejected_before_anything_is_stored(cluster, run, words):
+def test_a_breaking_difference_is_rejected_before_anything_is_stored(cluster, run):
     Path("compose.yaml").write_text(PROXY)
-    result = run(*words)
+    result = run("compose", "up", "-d")
     assert result.status == 2
     assert result.err.startswith("WARNING   compose.yaml:4 services.proxy.volumes[0]: ")
     assert "--no-strict" in result.err
     assert writes(cluster) == []
 
 
-@pytest.mark.parametrize("words", [("compose", "up", "--no-strict"), ("deploy",)])
-def test_without_strict_a_breaking_difference_is_printed_first(run, words):
+def test_without_strict_a_breaking_difference_is_printed_first(run):
     Path("compose.yaml").write_text(PROXY)
-    result = run(*words, "--dry-run")
+    result = run("compose", "up", "--no-strict", "--dry-run")
     assert result.status == 0, result.err
     assert result.err.startswith("WARNING ")
 

@@ -9,8 +9,8 @@ from diegod.config import contexts
 from diegod.deploy.waiting.progress import RolloutProgress
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import DesiredLrp
-from tests.unit.cli.compose.test_deploy import shop  # noqa: F401 - a fixture
-from tests.unit.cli.compose.test_home_server import MEDIA, _current_release  # noqa: F401
+from tests.unit.cli.compose.test_home_server import MEDIA, _one_cell  # noqa: F401
+from tests.unit.cli.compose.test_up import shop  # noqa: F401 - a fixture
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.test_other_tools import parser_error
 
@@ -33,7 +33,7 @@ def _project(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     [
         (f"{COMPOSE} up --dry-run --grant web", f"{COMPOSE} up --grant web"),
         ("compose --dry-run up -d --scale db=2", "compose up -d --scale db=2"),
-        ("deploy compose.yaml --dry-run -p eu", "deploy compose.yaml -p eu"),
+        ("compose -p eu up --dry-run --prefix a-", "compose -p eu up --prefix a-"),
         (f"{COMPOSE} start web", f"{COMPOSE} up"),
         (f"{COMPOSE} exec web sh", f"{COMPOSE} ps -a"),
         (f"{COMPOSE} up", "--context prod volume create library -d shop"),
@@ -42,7 +42,6 @@ def _project(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
             "--context prod config set grants --domain shop --cell cell-1 path=/srv/films:ro",
         ),
         ("plan 'c d.yml' --context prod", "--context prod apply 'c d.yml'"),
-        ("lrp plan 'c d.yml' --context prod", "--context prod lrp apply 'c d.yml' --at 0"),
     ],
 )
 def test_the_follow_up_repeats_the_arguments(line: str, command: str, run: Run) -> None:

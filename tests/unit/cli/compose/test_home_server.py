@@ -13,15 +13,14 @@ import pytest
 from diegod.models.definitions.features import CELL_FEATURES
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.cell_pb2 import ListCellsReply
-from diegod.v1.cluster_pb2 import GetBbsStatusReply, GetNetworkReply
+from diegod.v1.cluster_pb2 import GetNetworkReply
 from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.lrp_pb2 import ListLrpsReply
 from diegod.v1.record_pb2 import DesiredLrp
-from diegod.v1.setting_pb2 import ListSettingsReply, SetSettingReply
+from diegod.v1.setting_pb2 import SetSettingReply
 from diegod.v1.volume_pb2 import ListVolumesReply
 from tests.unit.cli.compose.test_commands import deployed, writes
-from tests.unit.cli.compose.test_deploy import shop  # noqa: F401 - a fixture
+from tests.unit.cli.compose.test_up import shop  # noqa: F401 - a fixture
 
 CELL = {
     "cell_id": "cell-1",
@@ -37,10 +36,7 @@ volumes: {library: {external: true}}
 
 
 @pytest.fixture(autouse=True)
-def _current_release(shop):  # noqa: F811
-    shop.calls["ClusterService/GetBbsStatus"] = GetBbsStatusReply(cluster_format=5)
-    shop.calls["IngressService/Get"] = GetIngressReply()
-    shop.calls["SettingService/List"] = ListSettingsReply()
+def _one_cell(shop):  # noqa: F811
     shop.calls["SettingService/Set"] = SetSettingReply()
     shop.streams["CellService/List"] = [ListCellsReply(cells=[{"cell": CELL}])]
 
@@ -57,7 +53,7 @@ def networks_of(cluster, run, declared, *others):
     cluster.streams["LrpService/List"] = lambda request: [
         ListLrpsReply(desired_lrps=[each for each in rows if request.domain in ("", each.domain)])
     ]
-    result = run("deploy", "--detach")
+    result = run("compose", "up", "-d")
     stored = [list(each.definition.networks) for each in cluster.asked("LrpService/Desire")]
     return stored[-1] if stored else None, result.err
 
@@ -99,19 +95,6 @@ def test_an_isolated_member_is_reported_with_the_rule(cluster, run):
     assert "diegod domain allow blog front" not in err
 
 
-@pytest.mark.parametrize("old", ["member", "cell"])
-def test_nothing_is_shared_during_an_upgrade(cluster, run, old):
-    if old == "member":
-        cluster.calls["ClusterService/GetBbsStatus"] = GetBbsStatusReply(cluster_format=4)
-    else:
-        features = sorted(CELL_FEATURES - {"shared-networks"})
-        cluster.streams["CellService/List"] = [
-            ListCellsReply(cells=[{"cell": CELL | {"features": features}}])
-        ]
-    stored, err = networks_of(cluster, run, "{external: true}", ("front", "front/edge"))
-    assert (stored, "not shared with other projects yet" in err) == (["edge"], True)
-
-
 @pytest.mark.parametrize(
     ("mode", "expected"),
     [("vip", LrpDefinition.CONTAINER_NAMES), ("dnsrr", LrpDefinition.ROUND_ROBIN), ("rr", None)],
@@ -120,7 +103,7 @@ def test_endpoint_mode_sets_the_dns_mode_or_is_rejected(cluster, run, mode, expe
     Path("compose.yaml").write_text(
         f"name: a\nservices: {{web: {{image: app, deploy: {{endpoint_mode: {mode}}}}}}}"
     )
-    assert run("deploy", "--detach").status == (0 if expected else 2)
+    assert run("compose", "up", "-d").status == (0 if expected else 2)
     stored = [each.definition.dns_mode for each in cluster.asked("LrpService/Desire")]
     assert stored == ([expected] if expected else [])
 
@@ -263,14 +246,13 @@ def test_stop_and_restart_prompt_before_they_delete_files(cluster, run, monkeypa
     assert cluster.asked("LrpService/Control") == []
 
 
-@pytest.mark.parametrize("words", [("compose", "up"), ("deploy",)])
-def test_a_dry_run_builds_and_pulls_nothing(cluster, run, monkeypatch, home, words):
+def test_a_dry_run_builds_and_pulls_nothing(cluster, run, monkeypatch, home):
     Path("compose.yaml").write_text("name: shop\nservices: {app: {build: .}, db: {image: db}}")
     Path("Dockerfile").write_text("FROM busybox\nRUN echo this step ran\n")
     (home / "buildah").write_text("#!/bin/sh\necho the builder ran; exit 1\n")
     (home / "buildah").chmod(0o755)
     monkeypatch.setenv("PATH", f"{home}{os.pathsep}{os.environ['PATH']}")
-    result = run(*words, "--dry-run")
+    result = run("compose", "up", "--dry-run")
     assert (result.status, "image shop-app: build" in result.err) == (0, True), result.err
     assert [*writes(cluster), *cluster.asked("ImageService/Pull")] == []
 

@@ -9,10 +9,8 @@ import pytest
 
 from diegod.cellruntime.layers.unpacking import LayerIndex, unpack_layer
 from diegod.client import file_layers
-from diegod.deploy.compose.compatibility.earlier_cluster import add_earlier_mounts
 from diegod.deploy.compose.storage.local_files import add_local_mounts
 from diegod.models import limits
-from diegod.specs.compose.compatibility.earlier_mounts import with_earlier_mounts
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.storage.bind_volumes import DeployedMounts
 from diegod.v1.definition_pb2 import VolumeMount
@@ -250,30 +248,6 @@ def test_a_mode_is_decimal_or_octal(shop: Path, given: str, mode: int) -> None:
     found = project(shop, text, environment={"S": "x"})
     assert told(found, Conversion.REFUSED) == []
     assert int(found.services[0].definition.secrets[0].mode, 8) == mode
-
-
-def test_the_conversion_of_earlier_releases_is_reproduced(shop: Path) -> None:
-    written(shop, {"app.conf": "a\r\n", "init/1.sh": "#!/bin/sh\n", "logo.png": b"\0"})
-    mounts = "'./a/b:/1', 'v:/2', './app.conf:/c', './init:/init.d', './logo.png:/l', './c:/3'"
-    (service,) = project(shop, compose("volumes: {v: }\n", web=mounts)).services
-    earlier = with_earlier_mounts(service)
-    assert [each.volume for each in earlier.volume_mounts] == ["shop_a-b", "shop_v", "shop_c"]
-    assert [(each.path, each.content, each.mode) for each in earlier.volume_mounted_files] == [
-        ("/c", "a\r\n", "0444"),
-        ("/init.d/1.sh", "#!/bin/sh\n", "0555"),
-    ]
-
-
-def test_a_cluster_without_layers_gets_no_layers_and_a_warning(shop: Path) -> None:
-    written(shop, {"logo.png": b"\0", "data/rows": ""})
-    text = compose(web="'./logo.png:/l:ro', './data:/d', './old:/o'")
-    found, deployed = project(shop, text), DeployedMounts({"shop_old"})
-    add_earlier_mounts(found.services, deployed, "it is being upgraded")
-    assert len(found.log.breaking) == 2
-    later = Planned(shop, text, deployed).mounts
-    assert list(found.services[0].definition.volume_mounts) == [
-        VolumeMount(path=path, volume=later["web", path].volume) for path in ("/d", "/o")
-    ]
 
 
 def test_the_digest_depends_on_content_mode_and_domain_only(shop: Path) -> None:

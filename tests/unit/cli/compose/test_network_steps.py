@@ -1,21 +1,20 @@
-"""The checks of ports and network modes that `deploy` runs against the cluster's state."""
+"""The checks of ports and network modes that `compose up` runs against the cluster's state."""
 
 from pathlib import Path
 
 import pytest
 
 from diegod.models.definitions.features import CELL_FEATURES
-from diegod.models.errors import DomainError, Reason
 from diegod.v1.cell_pb2 import ListCellsReply
-from diegod.v1.cluster_pb2 import GetBbsStatusReply, GetNetworkReply
+from diegod.v1.cluster_pb2 import GetNetworkReply
 from diegod.v1.lrp_pb2 import ListLrpsReply
 from diegod.v1.record_pb2 import Cell, NetworkNode
-from tests.unit.cli.compose import test_deploy
+from tests.unit.cli.compose import test_up
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.records import an_lrp_row
 from tests.unit.client.fake_cluster import FakeCluster
 
-shop = test_deploy.shop
+shop = test_up.shop
 
 
 def prepare(shop: FakeCluster, keys: str, *, machines: int = 1, routers: int = 1) -> None:
@@ -30,20 +29,20 @@ def prepare(shop: FakeCluster, keys: str, *, machines: int = 1, routers: int = 1
         )
         for n in range(1, machines + 1)
     ]
-    reply = GetNetworkReply(cluster_format=4, nodes=nodes, routers=routers)
+    reply = GetNetworkReply(cluster_format=8, nodes=nodes, routers=routers)
     shop.calls["ClusterService/GetNetwork"] = reply
 
 
 @pytest.mark.parametrize("routers", [0, 1])
 def test_a_missing_router_is_reported(shop: FakeCluster, run: Run, routers: int) -> None:
     prepare(shop, "ports: ['8080:80']", routers=routers)
-    result = run("deploy", "--detach")
+    result = run("compose", "up", "-d")
     assert (result.status, "the cluster has no router" in result.err) == (0, not routers)
 
 
 def test_a_port_on_one_address_places_the_service_there(shop: FakeCluster, run: Run) -> None:
     prepare(shop, "ports: ['192.0.2.2:81:80']", machines=2)
-    assert run("deploy", "--detach").status == 0
+    assert run("compose", "up", "-d").status == 0
     (request,) = shop.asked("LrpService/Desire")
     assert request.definition.placement.constraints == ["cell in cell-2"]
 
@@ -60,7 +59,7 @@ def test_nothing_is_stored_if_a_port_is_unusable(
     shop: FakeCluster, run: Run, keys: str, status: int
 ) -> None:
     prepare(shop, keys)
-    assert run("deploy", "--detach", "--strict").status == status
+    assert run("compose", "up", "-d").status == status
     assert not shop.asked("LrpService/Desire")
 
 
@@ -73,21 +72,7 @@ def test_a_port_of_another_project_needs_another_machine(
     other.instances = 1
     other.needs.published_ports.add(host_port=53, container_port=53, udp=True)
     shop.streams["LrpService/List"] = [ListLrpsReply(desired_lrps=[other])]
-    assert run("deploy", "--detach").status == status
-
-
-def test_during_an_upgrade_ports_are_deployed_as_before(shop: FakeCluster, run: Run) -> None:
-    prepare(shop, "ports: ['53:53', '53:53/udp', '127.0.0.1:81:80']")
-    shop.calls["ClusterService/GetBbsStatus"] = GetBbsStatusReply(cluster_format=3)
-    assert run("deploy", "--detach", "--strict").status == 2
-    assert run("deploy", "--detach").status == 0
-    (request,) = shop.asked("LrpService/Desire")
-    lrp = request.definition
-    assert [each.container_port for each in lrp.ports] == [53, 80]
-    assert ([each.external_port for each in lrp.routes.tcp], list(lrp.published_ports)) == (
-        [53],
-        [],
-    )
+    assert run("compose", "up", "-d").status == status
 
 
 def test_services_that_connect_through_localhost_share_a_cell(shop: FakeCluster, run: Run) -> None:
@@ -97,8 +82,7 @@ def test_services_that_connect_through_localhost_share_a_cell(shop: FakeCluster,
         file.write("  other: {image: app}\n")
     cells = [{"cell": Cell(cell_id=f"cell-{n}", features=CELL_FEATURES)} for n in (1, 2)]
     shop.streams["CellService/List"] = [ListCellsReply(cells=cells)]
-    shop.calls["SettingService/List"] = DomainError(Reason.UNIMPLEMENTED, "no settings")
-    assert run("deploy", "--detach").status == 0
+    assert run("compose", "up", "-d").status == 0
     stored = (each.definition for each in shop.asked("LrpService/Desire"))
     placed = {each.process_guid: each.placement.cell_id for each in stored}
     assert placed == {"web": "cell-2", "db": "cell-2", "other": ""}

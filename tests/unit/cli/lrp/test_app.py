@@ -237,7 +237,6 @@ def test_an_unavailable_log_does_not_hide_the_logs_of_other_instances(
         (ListLogsReply(cell_id="c9", coverage="UNREACHABLE"), ["former"], "is missing"),
         (ListLogsReply(cell_id="c9", logs=[{"deleted": True}]), [], "kept_output_days"),
         (ListLogsReply(cell_id="c8"), [], "cell was removed"),
-        (DomainError(Reason.UNIMPLEMENTED, ""), ["former", "i0"], "earlier release"),
     ],
 )
 def test_a_search_reports_missing_logs_and_falls_back_to_stories(empty, run, listed, lines, notice):

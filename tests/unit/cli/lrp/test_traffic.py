@@ -84,11 +84,6 @@ def test_an_unusable_canary_percentage_is_rejected(diegod, cluster, flags):
     assert not cluster.asked("LrpService/Desire")
 
 
-def test_a_router_that_ignores_the_canary_percentage_is_reported(diegod, cluster):
-    cluster.calls["IngressService/Get"] = GetIngressReply(earlier_router_ids=["r1"])
-    assert "warning: router r1" in diegod("lrp update web --detach", waiting(5)).err
-
-
 @pytest.mark.parametrize(
     ("percent", "ready", "expected"),
     [

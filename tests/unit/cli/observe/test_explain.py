@@ -202,7 +202,7 @@ def test_a_schedule_without_cron_is_shown_as_on_demand(plant: Plant, run: Run) -
 @pytest.mark.parametrize(
     "refusal",
     [
-        DomainError(Reason.UNIMPLEMENTED, "bbs-1:8889 is of an earlier release"),
+        DomainError(Reason.UNKNOWN_OUTCOME, "the connection was lost"),
         DomainError(Reason.INVALID_STATE_TRANSITION, "brain/brain-1 can't be asked: no answer"),
     ],
 )

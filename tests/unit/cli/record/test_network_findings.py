@@ -106,10 +106,10 @@ def test_an_unrouted_subnet_is_reported_with_a_fix(subnet: dict[str, object], fi
     assert fix in found.fix
 
 
-def test_old_cells_use_host_ports_and_do_not_enforce_isolation() -> None:
+def test_cells_outside_of_the_network_use_host_ports_and_do_not_enforce_isolation() -> None:
     cells = [a_cell().cell, *(Cell(cell_id=name, state=Cell.PRESENT) for name in ("a", "b"))]
     [found] = network_findings(a_network(1), cells)
-    assert (found.kind, found.cell_ids, found.is_failure) == ("old_release", ("a", "b"), False)
+    assert (found.kind, found.cell_ids, found.is_failure) == ("not_joined", ("a", "b"), False)
     isolating = a_network(1, policy=NetworkPolicy(isolate_by_default=True))
     failures = [each for each in network_findings(isolating, cells) if each.is_failure]
     assert [(each.kind, *each.cell_ids) for each in failures] == [
@@ -183,9 +183,6 @@ def test_status_and_doctor_print_the_fix(split: FakeCluster, run: Run) -> None:
 
 
 def test_the_commands_work_without_the_network_state(split: FakeCluster, run: Run) -> None:
-    split.calls["ClusterService/GetNetwork"] = DomainError(Reason.UNIMPLEMENTED, "old member")
-    assert "upgrade every BBS member" in run("status").text
-    assert run("cell", "show", "cell-1").status == 0
     split.calls["ClusterService/GetNetwork"] = DomainError(Reason.UNAVAILABLE, "no leader")
     result = run("status")
     assert result.status == 0

@@ -14,10 +14,9 @@ OF_IMAGES = {"default_rootfs_providers": ["docker"]}
     [
         ({"backends": [{"name": "vetted", **OF_IMAGES}]}, True),
         ({"backends": [{"unsupported_options": ["user_namespace"], **OF_IMAGES}, {}]}, False),
-        ({"backend": "exec, runc"}, True),
-        ({"backend": "vetted"}, False),
+        ({"backends": [{"name": "runc"}]}, False),
     ],
 )
-def test_a_name_decides_only_for_a_cell_of_an_earlier_release(fields, can_build):
+def test_the_capabilities_of_the_backend_for_images_decide(fields, can_build):
     cell = Cell(state=Cell.PRESENT, rootfs_providers=["docker"], features=CELL_FEATURES, **fields)
     assert (not builder_obstacle(cell)) is can_build

@@ -5,7 +5,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from diegod.models import limits
-from diegod.models.definitions.field_formats import newer_fields
 from diegod.models.network.host_names import ascii_hostname, hostname_problems, split_route
 from diegod.models.network.route_option_rules import network_problem, option_problems
 from diegod.models.network.route_option_text import OPTION_NAMES, option_texts
@@ -23,15 +22,13 @@ def problems(*routes: dict[str, object]) -> list[str]:
     return [each.path.removeprefix("routes.http") for each in route_problems("routes", lrp)]
 
 
-def test_every_option_is_valid_has_a_name_and_needs_format_4():
+def test_every_option_is_valid_and_has_a_name():
     route = every_option()
     assert [*option_problems("", route)] == []
     assert {name for name, _ in option_texts(route)} == set(OPTION_NAMES.values())
     others = ("hostname", "path", "port", "https_redirect_when_certified")
     assert {*OPTION_NAMES, *others} == set(HttpRoute.DESCRIPTOR.fields_by_name)
     assert "hush" not in str([*option_texts(route)])
-    assert newer_fields(LrpDefinition(routes={"http": [{"https_redirect": False}]}))
-    assert not newer_fields(LrpDefinition(routes={"http": [{"hostname": "a.test"}]}))
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,6 @@ from diegod.models.definitions.features import CELL_FEATURES
 from diegod.models.definitions.rows import task_row
 from diegod.models.settings.grants import parse_grant, stored_grants
 from diegod.models.settings.needed_grants import (
-    grant_denial,
     grants_for_definition,
     missing_grants,
     needed_grants,
@@ -110,13 +109,3 @@ def test_missing_grants_lists_uncovered_host_access(fields, granted, missing):
 def test_namespaced_options_need_no_grant():
     fields = options(sysctls={"net.core.somaxconn": "9"}, network_mode="NONE")
     assert needed_grants(task_row(TaskDefinition(**fields)).needs) is None
-
-
-def test_cell_of_an_earlier_release_accepts_only_the_host_paths_in_its_settings():
-    old, granted = Cell(os="linux", host_folders=CELL.host_folders), stored_grants(["path=/"])
-    listed, other = (
-        grants_for_definition(TaskDefinition(**mount(path, read_only=True)))
-        for path in ("/srv/backups", "/srv/site")
-    )
-    assert not grant_denial(old, granted, listed)
-    assert "upgrade" in grant_denial(old, granted, other)

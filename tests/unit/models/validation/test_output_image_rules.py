@@ -3,7 +3,6 @@
 import pytest
 
 from diegod.models.definitions.built_images import built_reference, built_rootfs
-from diegod.models.definitions.field_formats import newer_fields
 from diegod.models.validation.admission import lrp_row, problems, task_row
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition, TaskScheduleDefinition
 
@@ -47,12 +46,10 @@ def test_invalid_field_is_reported_at_its_path(definition, path):
     assert [each.path for each in problems(definition)] == [path]
 
 
-def test_build_task_needs_new_cell_features_and_cluster_format():
+def test_build_task_needs_cell_features():
     definition = task(volume_mounts=[CACHE])
     assert problems(definition) == []
     assert task_row(definition).needs.features == ["cache-mounts", "mounts", "output-images"]
-    assert newer_fields(task())
-    assert newer_fields(TaskDefinition(volume_mounts=[CACHE]))
 
 
 @pytest.mark.parametrize("name", ["shop", "", "My_.App-", "x" * 300])

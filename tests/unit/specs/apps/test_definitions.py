@@ -1,10 +1,7 @@
 """The LRPs and tasks of a release, and the settings of an LRP that a later release retains."""
 
-from dataclasses import replace
-
 import pytest
 
-from diegod.models.definitions.field_formats import newer_fields
 from diegod.models.validation import admission
 from diegod.specs.apps.definitions import lrp_definitions, release_task
 from diegod.specs.apps.live_release import runs_release
@@ -74,16 +71,14 @@ def test_an_unchanged_release_retains_what_was_set_on_the_lrp():
 def test_a_route_redirects_only_if_it_has_a_certificate():
     web = web_of(release("www.example.com", "new.example.com"))
     assert [each.https_redirect for each in web.routes.http] == [True, False]
-    assert newer_fields(web).cluster_format < 7
 
 
 def test_a_route_without_a_certificate_defers_its_redirect_unless_it_is_exempt():
     new = release("www.example.com", "new.example.com", "plain.example.com")
     new.config.route_options.add(hostname="plain.example.com", https_redirect=False)
-    web = lrp_definitions(new, ingress=replace(INGRESS, can_defer_redirect=True))["web"]
+    web = lrp_definitions(new, ingress=INGRESS)["web"]
     assert [each.https_redirect_when_certified for each in web.routes.http] == [False, True, False]
     assert not web.routes.http[1].HasField("https_redirect")
-    assert newer_fields(web).cluster_format == 7
 
 
 def test_new_routes_replace_those_of_the_previous_release():
@@ -114,7 +109,7 @@ def test_an_lrp_runs_only_the_release_that_has_its_variables():
 def test_the_port_is_public_only_while_the_app_has_no_route():
     def pushed(new, has_router, before=None):
         present = {"shop": DesiredLrp(definition=before)} if before else {}
-        ingress = AppIngress(has_router=has_router, has_exposure=True)
+        ingress = AppIngress(has_router=has_router)
         return lrp_definitions(new, present=present, ingress=ingress)["web"]
 
     first = pushed(release("shop.example.com"), has_router=False)

@@ -18,7 +18,7 @@ from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition
 from diegod.v1.record_pb2 import Volume
 
-INGRESS = AppIngress("shop.old.example", has_exposure=True)
+INGRESS = AppIngress("shop.old.example")
 PRIVATE = "hunter2 ((x))"
 PIECES = (
     "$((1+2))",
@@ -145,6 +145,7 @@ def change_directly(random, name, lrp):
     lrp.MergeFrom(LrpDefinition(**changes, **scale))
     for route in lrp.routes.http:
         route.MergeFrom(random_options(random))
+        route.https_redirect_when_certified &= not route.HasField("https_redirect")
     fill_defaults(lrp)
 
 
@@ -171,7 +172,11 @@ def test_the_automatic_route_is_protected_on_another_cluster():
     assert (exported.placeholders, exported.secrets, exported.notes) == ([], ["staff"], [])
     [route] = pushed_again(exported, AppIngress("new.example")).definitions["web"].routes.http
     assert route == HttpRoute(
-        hostname="new.example", path="/", port=8080, basic_auth_secret="staff"
+        hostname="new.example",
+        path="/",
+        port=8080,
+        basic_auth_secret="staff",
+        https_redirect_when_certified=True,
     )
 
 

@@ -8,7 +8,7 @@ from diegod.models.validation import admission
 from diegod.specs.apps.config import AppConfigError, merge_config
 from diegod.specs.apps.definitions import lrp_definitions
 from diegod.specs.apps.process_checks import has_default_checks, start_page_request
-from diegod.specs.apps.retained import needs_app_settings, record_removals, retain_settings
+from diegod.specs.apps.retained import record_removals, retain_settings
 from diegod.specs.apps.web_routes import AppIngress, web_routes
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import UpdatePolicy
@@ -26,7 +26,7 @@ def routes(*names):
 class Shop:
     def __init__(self, default_hostname="shop.apps.test"):
         self.configs, self.lrps = [AppConfig()], {}
-        self.ingress = AppIngress(default_hostname, has_exposure=True)
+        self.ingress = AppIngress(default_hostname)
 
     def push(self, manifest=None, *, types=("web", "worker"), unset=(), **flags):
         merged = merge_config(
@@ -172,7 +172,6 @@ def test_a_re_added_route_regains_its_protection(shop):
     shop.web.routes.http[1].allow_from.extend(OFFICE)
     shop.push(routes=routes("a.test"))
     shop.push()
-    assert needs_app_settings(shop.configs[1], shop.configs[-1])
     shop.roll_back(1)
     assert shop.allowed() == {"a.test": [], "admin.test": OFFICE}
 
@@ -215,7 +214,6 @@ def test_the_allow_list_that_was_set_last_applies(shop):
 def test_a_re_added_process_type_does_not_regain_an_unmounted_volume(shop):
     shop.push(volumes=[DATA])
     shop.push(types=["web"])
-    assert needs_app_settings(shop.configs[1], shop.configs[-1])
     shop.push(types=["web"], unset=["/data"])
     shop.push()
     assert shop.volumes() == [[], []]

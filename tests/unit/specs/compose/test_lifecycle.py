@@ -4,10 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from diegod.models.definitions import features
 from diegod.models.definitions.resource_limits import memory_limit_mb
 from diegod.models.lifecycle.restart import NeverAgain, backoff_s, restart
-from diegod.specs.compose.compatibility.earlier_lifecycle import remove_newer_fields
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.v1.definition_pb2 import CrashPolicy, UpdatePolicy
 from tests.unit.specs.compose.projects import project, told
@@ -59,12 +57,6 @@ def test_a_failed_run_does_not_repeat_the_previous_version(
     assert made(tmp_path, f"{more}\n    restart: 'no'").update.on_failure == on_failure
 
 
-def test_a_liveness_check_during_an_upgrade_stops_no_service_permanently(tmp_path: Path) -> None:
-    definition = made(tmp_path, "restart: 'no'\n    healthcheck: {test: x}")
-    remove_newer_fields(definition)
-    assert restart(definition.crash_policy, 1, 0, 0) != NeverAgain()
-
-
 @pytest.mark.parametrize(
     ("fields", "reserved_mb", "limit_mb"),
     [
@@ -103,11 +95,3 @@ def test_invalid_values_are_rejected(tmp_path: Path, fields: str, path: str) -> 
     found = project(tmp_path, f"services: {{web: {{image: app, {fields}}}}}")
     (line,) = told(found, Conversion.REFUSED)
     assert f"services.web.{path}: " in line
-
-
-def test_the_form_for_an_earlier_release_needs_no_new_feature(tmp_path: Path) -> None:
-    lrp = made(tmp_path, "healthcheck: {test: [CMD, ok], start_period: 5m}\n    oom_score_adj: 5")
-    remove_newer_fields(lrp)
-    assert set(features.used_by(lrp)) <= {features.SCOPED_NAMES}
-    assert (lrp.memory_mb, lrp.start_timeout_ms) == (512, 390_000)
-    assert lrp.check_definition.checks[0].command_check.path == "ok"

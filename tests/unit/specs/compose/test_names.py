@@ -81,14 +81,6 @@ def test_a_prefixed_service_is_reachable_by_its_plain_name(tmp_path):
     assert (db.process_guid, db.aliases) == ("shop-db", ["db"])
 
 
-def test_a_job_has_the_same_name_whether_or_not_the_cluster_applies_its_networks(tmp_path):
-    found = project(tmp_path, JOB % "networks: [back]")
-    _, plain = assembled(found, {}, scoped_names=False)
-    _, full = assembled(found, {})
-    assert (plain.networks, full.networks) == ([], ["back"])
-    assert plain.task_guid == full.task_guid
-
-
 def test_the_jobs_of_two_projects_have_different_guids(tmp_path):
     jobs = [definitions(project(tmp_path, JOB % "", name=name))["job"] for name in ("a", "b")]
     assert jobs[0].task_guid != jobs[1].task_guid

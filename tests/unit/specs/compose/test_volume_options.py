@@ -4,7 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from diegod.specs.compose.compatibility.earlier_options import remove_ignored_options
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.exporting import exported
 from diegod.specs.compose.service import ComposeService
@@ -141,17 +140,6 @@ def test_a_tmpfs_volume_is_in_memory_unless_it_is_shared(tmp_path: Path) -> None
     shared = project(tmp_path, web("volumes: ['v:/d'], scale: 2", more))
     assert lrp(shared).volume_mounts[0].volume == "shop_v"
     assert [each.path for each in shared.log.breaking] == ["services.web.volumes[0]"]
-
-
-def test_the_definition_for_an_earlier_release_omits_the_new_options(tmp_path: Path) -> None:
-    fields = (
-        "privileged: true, devices: [/dev/dri], sysctls: {net.core.somaxconn: 9}, "
-        "tmpfs: '/run:exec,mode=700,uid=1,ro', "
-        "volumes: [/cache, {source: data, target: /a, volume: {subpath: x, nocopy: true}}]"
-    )
-    new = lrp(project(tmp_path, web(fields)))
-    remove_ignored_options(new)
-    assert new == lrp(project(tmp_path, web("tmpfs: /run, volumes: ['data:/a']")))
 
 
 def test_a_build_output_below_a_volume_still_comes_from_each_new_image(tmp_path: Path) -> None:

@@ -39,7 +39,7 @@ def test_a_push_sets_only_allowed_fields(builder, cell_mb):
             release,
             present={name: DesiredLrp(definition=each) for name, each in before.items()},
             previous=previous,
-            ingress=AppIngress("a.example.com", has_exposure=True),
+            ingress=AppIngress("a.example.com"),
             memory=memory,
         )
         for each in lrps.values():

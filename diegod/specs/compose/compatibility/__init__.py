@@ -1,1 +1,0 @@
-"""Converts a Compose project as earlier releases did, for upgrades."""
