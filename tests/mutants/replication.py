@@ -175,7 +175,7 @@ REPLICATION: tuple[Mutant, ...] = (
         "newer-snapshot-deleted",
         "a replica deletes writes that the new primary lacks",
         rewrite(f"{_PROMOTION}:has_survived", " and sequence <= each.sequence", ""),
-        _story("newest_replica_returns_to_a_primary_of_format_4"),
+        f"{_PROMOTION_TESTS}test_snapshot_survives_a_failover_only_if_it_is_in_the_new_primarys_history",
     ),
     _mutant(
         "writes-not-set-aside",

@@ -12,12 +12,9 @@ from typing import Any
 from diegod.internal.v1.command_pb2 import Batch, Command, Outcome
 from diegod.raftbbs.raft.api import Leadership
 from diegod.raftbbs.replica import AppliedEntry
-from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.v1.record_pb2 import Change, Task
 from tests.sim.rows import Row, Rows
 
-#: The cluster format. Data in a new format is stored only once all members report support for it.
-FORMAT = CLUSTER_FORMAT
 Complain = Callable[[str], None]
 #: Checks one change, given its command and the previous row (None for a new row).
 Judge = Callable[[Command, Row | None, Change], None]
@@ -42,7 +39,7 @@ class History:
     leaders: dict[int, str] = field(default_factory=dict)  # term -> member
     ended_well: dict[str, None] = field(default_factory=dict)
     lock_token: int = 0
-    cluster_format: int = 1
+    cluster_format: int = 0  # the highest that any member has reached
     lock_owners: dict[int, str] = field(default_factory=dict)  # token -> brain
     revision: int = 0
     rows: Rows = field(default_factory=Rows)
@@ -90,8 +87,6 @@ class History:
         for command, outcome in zip(batch.commands, entry.outcomes, strict=True):
             self._check_lock(command, outcome)
             self._check_attempt(command, outcome)
-            if command.WhichOneof("command") == "raise_format" and not outcome.reason:
-                self.cluster_format = command.raise_format.cluster_format
         by_revision = {
             outcome.revision: command
             for command, outcome in zip(batch.commands, entry.outcomes, strict=True)

@@ -14,6 +14,7 @@ from typing import Any
 
 from diegod.internal.v1.command_pb2 import Command
 from diegod.raftbbs.raft.api import Timing
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import Change
 from tests.sim.checks import checkers, lifecycle_check
@@ -24,7 +25,7 @@ from tests.sim.checks.order_check import OrderCheck
 from tests.sim.checks.slot_retries import RetryBook
 from tests.sim.checks.slots import SlotBook
 from tests.sim.checks.status_check import StatusCheck
-from tests.sim.history import FORMAT, History
+from tests.sim.history import History
 from tests.sim.nemesis import Weather
 from tests.sim.ring_faults import COMMON, RingNemesis
 from tests.sim.roles import Build, SimBrain, SimCell, SimMember, voter
@@ -177,7 +178,7 @@ class Ring(SimulatedSystem):
     async def tell(self) -> float:
         """Run the faults and then the recovery, and return the recovery time."""
         self.start()
-        if not await self.until(lambda: self.history.cluster_format >= FORMAT, 10.0, 0.05):
+        if not await self.until(lambda: self.history.cluster_format == CLUSTER_FORMAT, 10.0, 0.05):
             self.complain("the members do not agree on their format")
         work = self.clients["alice"].spawn(self.workload.run(self.faults_end_s))
         await RingNemesis(self).strike_until(self.faults_end_s, self.weather)

@@ -6,6 +6,7 @@ member, as in production. A brain mirrors `diegod.node.roles.brain`, and a cell 
 """
 
 from collections.abc import Callable
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -33,9 +34,10 @@ from diegod.raftbbs.replica import HISTORY_CHANGES, AppliedEntry, Replica
 from diegod.raftbbs.services import ServiceOptions
 from diegod.raftbbs.store import identity as birth_record
 from diegod.raftbbs.store import verification
+from diegod.raftbbs.store.counters import Counters
 from diegod.raftbbs.store.environment import Environment, StoreFailed, WriteTransaction
 from diegod.raftbbs.store.identity import StoreIdentity, Voter
-from diegod.raftbbs.store.state import StateView
+from diegod.raftbbs.store.state import StateView, write_counters
 from diegod.raftbbs.store.tables import Tables
 from diegod.raftbbs.tick import Inbox, Ticking, TickResult
 from diegod.rpc.client import ClusterClient
@@ -193,6 +195,10 @@ class SimMember(SimRole):
         self.isolate_domains: bool | None = None
         birth = StoreIdentity("sim-cluster", CLUSTER, name, f"store-{name}", tuple(ring.voters))
         birth_record.create(folder, birth, durable=False)
+        with closing(Environment.open(folder, durable=False, map_size=MAP_SIZE)) as environment:
+            tables = Tables.open(environment)
+            with environment.begin_write() as transaction:
+                write_counters(tables, transaction, Counters(cluster_format=ring.first_format))
 
     @property
     def leads(self) -> bool:
@@ -268,6 +274,7 @@ class SimMember(SimRole):
             history.applied(self.name, index, payload, entry)
             state = StateView(tables, transaction).counters()
             history.hashed(self.name, index, state.state_hash)
+            history.cluster_format = max(history.cluster_format, state.cluster_format)
             return entry
 
         replica.apply_entry = applied  # type: ignore[method-assign]

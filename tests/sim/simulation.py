@@ -20,6 +20,8 @@ from typing import TYPE_CHECKING, Any
 
 import structlog
 
+from diegod.raftbbs.core.formats import OLDEST_FORMAT
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.dialer import Dialer
 from diegod.security.identity import Principal, Role
@@ -78,6 +80,8 @@ class SimulatedSystem:
         """Incremented when all faults are healed, so faults of earlier rounds need no healing."""
         self._verbose = verbose
         self._chances: dict[str, random.Random] = {}
+        self.first_format = self.chance("format").choice((OLDEST_FORMAT, CLUSTER_FORMAT))
+        """Half of the seeds start like a cluster that was upgraded, and must raise the format."""
         self.trace = hashlib.blake2b(digest_size=16)
         self.network = Network(loop, self.chance("network"), self.trace)
         self.time = TimeCheck(self)

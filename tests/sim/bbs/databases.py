@@ -1,4 +1,4 @@
-"""Clients of this release and of 0.5 create, change and remove databases during BBS faults.
+"""Clients with new and old tools create, change and remove databases during BBS faults.
 
 They abandon operations, and send mistaken requests. Every member checks after each command that a
 record exists exactly while its secret does, that it agrees with its server, and that no user has
@@ -18,7 +18,6 @@ from diegod.models.databases.servers import TOOLS_HEADER
 from diegod.models.definitions.built_images import built_rootfs
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.core.apps.records import release_key
-from diegod.raftbbs.core.formats import FORMAT_7
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.client import ClusterClient
@@ -31,7 +30,7 @@ from diegod.v1.definition_pb2 import LrpDefinition
 if TYPE_CHECKING:
     from tests.sim.bbs.run import Bbs
 
-#: The version of the tools that each client installs. Release 0.5 has version 1.
+#: The version of the tools that each client installs. Version 1 has no header.
 CLIENTS = {"dba-old": 1, "dba-a": 2, "dba-b": 2}
 COUNTS = (
     *(f"databases: {each} finished" for each in ("create", "restore", "remove", "delete")),
@@ -54,8 +53,6 @@ async def manage(bbs: "Bbs", user: str, client: ClusterClient) -> None:
         lock: dict[str, int] = {}
         _record_image(bbs)
         for path, fields in _steps(verb, chance.choice(_NAMES), CLIENTS[user], chance.randrange(2)):
-            if path == "DatabaseService/Update" and CLIENTS[user] == 1:
-                continue
             if chance.random() < _ABANDONED:
                 bbs.counts["databases: operations abandoned"] += 1
                 break
@@ -142,7 +139,7 @@ def _record_image(bbs: "Bbs") -> None:
         if each.leads and each.process and each.member:
             state = each.state()
             with state.transaction:
-                if state.cluster_format() >= FORMAT_7 and not state.imported_image(_DIGEST):
+                if not state.imported_image(_DIGEST):
                     each.process.spawn(submit(each.member))
 
 
@@ -158,7 +155,7 @@ class Stored(NamedTuple):
 
 
 def stored(state: StateView) -> dict[str, Stored]:
-    return {name: _stored(state, name) for name in _NAMES if state.cluster_format() >= FORMAT_7}
+    return {name: _stored(state, name) for name in _NAMES}
 
 
 def _stored(state: StateView, name: str) -> Stored:

@@ -16,6 +16,7 @@ from typing import Any
 
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.raft.api import LogLimits, Timing
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.rpc.dialer import Dialer
 from diegod.security.identity import Principal, Role
 from diegod.v1.event_pb2 import WatchRequest
@@ -35,7 +36,6 @@ from tests.sim.bbs.member import BbsMember
 from tests.sim.bbs.nodes import SimpleBrain, SimpleCell, Watching
 from tests.sim.bbs.users import CountingDialer, Person, Reader
 from tests.sim.checks import checkers
-from tests.sim.history import FORMAT
 from tests.sim.nemesis import Weather
 from tests.sim.roles import Build, SimRole, voter
 from tests.sim.simulation import Report, SimulatedSystem, one_story, told
@@ -230,7 +230,9 @@ class Bbs(SimulatedSystem):
         others = [each.name for each in (*self.people, self.reader, *self.watchers)]
         admin = self._client("admin")
         await self.clients["admin"].spawn(teams.add_users(admin, ["admin", *others]))
-        await self.until(lambda: self.history.cluster_format >= FORMAT, WRITE_WITHIN_S, 0.05)
+        await self.until(
+            lambda: self.history.cluster_format == CLUSTER_FORMAT, WRITE_WITHIN_S, 0.05
+        )
         await asyncio.sleep(1.0)  # until the followers have the users too
         await self.clients["admin"].spawn(isolation.isolate_teams(admin))
         self.clients["admin"].spawn(isolation.administer(self, admin))

@@ -15,7 +15,7 @@ from tests.sim.replication.cell import PoolCell
 from tests.sim.replication.checks import VolumeChecks, WriterAvailability
 from tests.sim.ring import Ring
 from tests.sim.roles import Build, SimMember, SimRole, voter
-from tests.sim.scenarios.stories import _is_ready
+from tests.sim.scenarios.stories import _is_registered
 from tests.sim.simulation import Report, one_story, told
 from tests.sim.users.tasks import task_definition
 from tests.sim.world.loop import VirtualLoop
@@ -65,7 +65,7 @@ class VolumeCluster(Ring):
         for role in self.roles:
             role.start()
         self._tick()
-        await self.expect("the cells register", lambda: all(_is_ready(self, c) for c in self.cells))
+        await self.expect("the cells register", lambda: all(_is_registered(c) for c in self.cells))
         create = volume_pb2.CreateVolumeRequest(name=VOLUME, size_mb=10, replicas=copies)
         await self.call("Volume", "Create", create)
         lrp = LrpDefinition(process_guid="db", rootfs="preloaded:busybox", memory_mb=64)

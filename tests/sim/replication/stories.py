@@ -3,9 +3,7 @@
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from unittest.mock import patch
 
-from diegod.cellruntime.volumes.replication import receiver, role_changes
 from diegod.internal.v1.ring_pb2 import SubmitRequest
 from diegod.models.limits import SET_ASIDE_MAX
 from diegod.models.replication.timing import BBS_LEASE_EXTRA_S
@@ -128,16 +126,6 @@ async def newest_replica_is_absent(ring: VolumeCluster) -> None:
     await _expect_writer(ring, older)
     newer.power_on()
     await ring.expect("its newer snapshot is set aside", lambda: ring.checks.volume.set_aside)
-
-
-@_story
-async def newest_replica_returns_to_a_primary_of_format_4(ring: VolumeCluster) -> None:
-    """A format 4 primary sends no history, so only the BBS's ancestors protect the snapshot."""
-    with (
-        patch.object(receiver, "history_of", lambda message: ()),
-        patch.object(role_changes, "history_of", lambda message: ()),
-    ):
-        await newest_replica_is_absent(ring)
 
 
 @_story

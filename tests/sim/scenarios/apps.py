@@ -19,7 +19,7 @@ from diegod.v1.record_pb2 import App, Change, Task
 from diegod.v1.task_pb2 import DesireTaskRequest
 from diegod.world.ids import SeededIds
 from tests.sim.nemesis import Nemesis, Weather
-from tests.sim.scenarios.stories import _is_ready
+from tests.sim.scenarios.stories import _is_registered
 from tests.sim.topology import CellPlan
 from tests.sim.users.workload import task_definition
 
@@ -136,7 +136,7 @@ async def deployments_never_interleave(ring):
     for cell in ring.cells:
         cell.plan, cell.may_live = CellPlan(cell.name, "z1", 1024, 20), cell is ring.cells[0]
     ring.start()
-    if not await ring.until(lambda: _is_ready(ring, ring.cells[0]), 20):
+    if not await ring.until(lambda: _is_registered(ring.cells[0]), 20):
         ring.complain("the cell did not register")
     deployers = [Deployer(story, name) for name in ("ann", "ben", "cyd")]
     running = [each.process.spawn(each.deploy_repeatedly()) for each in deployers]

@@ -14,7 +14,7 @@ from diegod.security.identity import Role
 from diegod.v1 import lrp_pb2
 from diegod.v1.container_pb2 import GetUsageReply
 from diegod.v1.definition_pb2 import AutoscalePolicy, LrpDefinition
-from tests.sim.scenarios.stories import _is_ready, _write
+from tests.sim.scenarios.stories import _is_registered, _write
 from tests.sim.topology import CellPlan
 from tests.sim.world.sockets import PORT
 
@@ -59,7 +59,7 @@ class AutoscaleStory:
         for cell in ring.cells:
             cell.plan, cell.may_live = CellPlan(cell.name, "z1", 1024, 20), cell in cells
         ring.start()
-        if not await ring.until(lambda: all(_is_ready(ring, cell) for cell in cells), 20):
+        if not await ring.until(lambda: all(_is_registered(cell) for cell in cells), 20):
             ring.complain("the cells did not register")
         for cell in cells:
             handlers = {"diegod.v1.ContainerService/GetUsage": self._usage_of(cell)}

@@ -8,7 +8,6 @@ import asyncio
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import DesireLrpRequest
 from diegod.v1.record_pb2 import ActualLrp
-from tests.sim.history import FORMAT
 
 _INSTANCES = 3
 
@@ -36,7 +35,6 @@ async def a_chosen_backend_is_never_replaced(ring) -> float:
 
     ring.history.judge = judge
     ring.start()
-    await ring.until(lambda: ring.history.cluster_format >= FORMAT, 20)
     await ring.until(lambda: len(ring.history.rows.cells) == len(ring.cells), 20)
     lrp = LrpDefinition(process_guid="web", rootfs="preloaded:busybox", instances=_INSTANCES)
     lrp.action.run.path, lrp.memory_mb, lrp.container.backend = "/bin/server", 32, "safe"

@@ -19,7 +19,6 @@ from diegod.models.definitions.built_images import built_rootfs
 from diegod.v1.imported_image_pb2 import ListImportedImagesRequest
 from diegod.v1.record_pb2 import Task
 from diegod.v1.task_pb2 import CancelTaskRequest, DesireTaskRequest, GetTaskRequest
-from tests.sim.history import FORMAT
 from tests.sim.users.tasks import task_definition
 
 if TYPE_CHECKING:
@@ -101,7 +100,6 @@ class SimBuilds:
 
 async def builds_survive_faults(ring: "Ring") -> float:
     ring.start()
-    await ring.until(lambda: ring.history.cluster_format >= FORMAT, 20)
     for fault in ring.chance("builds").sample(sorted(_FAULTS), len(_FAULTS)):
         await _build(ring, fault)
         ring.counts["builds"] += 1

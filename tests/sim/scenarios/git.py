@@ -30,7 +30,7 @@ from diegod.v1.record_pb2 import Change, Task
 from diegod.world.ids import SeededIds
 from tests.sim.bbs.sign_ins import import_ca
 from tests.sim.nemesis import Nemesis, Weather
-from tests.sim.scenarios.stories import _is_ready
+from tests.sim.scenarios.stories import _is_registered
 from tests.sim.topology import CellPlan
 
 _FAULTS = ("delay", "reset", "isolate", "crash leader", "crash after commit")
@@ -113,7 +113,7 @@ async def commits_are_tried_once(ring):
     for cell in ring.cells:
         cell.plan, cell.may_live = CellPlan(cell.name, "z1", 8192, 20), cell is ring.cells[0]
     ring.start()
-    await ring.until(lambda: _is_ready(ring, ring.cells[0]), 20)
+    await ring.until(lambda: _is_registered(ring.cells[0]), 20)
     await asyncio.sleep(25)  # the cell joins the network
     handlers = ring.network.listener(f"{ring.cells[0].name}:1801").handlers
     handlers["diegod.v1.ContainerService/Exec"] = story.exec

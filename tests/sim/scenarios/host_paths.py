@@ -18,7 +18,6 @@ from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import DesireLrpRequest
 from diegod.v1.record_pb2 import ActualLrp, Change
 from diegod.v1.setting_pb2 import SetSettingRequest, UnsetSettingRequest
-from tests.sim.history import FORMAT
 from tests.sim.rows import Row
 
 if TYPE_CHECKING:
@@ -68,7 +67,6 @@ class _Story:
     async def run(self) -> None:
         ring = self._ring
         ring.start()
-        await ring.until(lambda: ring.history.cluster_format >= FORMAT, 20)
         await ring.until(lambda: len(ring.history.rows.cells) == len(ring.cells), 20)
         granted = [cell.name for cell in ring.chance("grants").sample(ring.cells, 2)]
         for guid, path in _PATHS.items():

@@ -16,7 +16,7 @@ from diegod.v1.lrp_pb2 import ControlLrpRequest, DesireLrpRequest
 from diegod.v1.record_pb2 import App
 from diegod.world.ids import SeededIds
 from tests.sim.nemesis import Nemesis, Weather
-from tests.sim.scenarios.stories import _is_ready
+from tests.sim.scenarios.stories import _is_registered
 from tests.sim.topology import CellPlan
 
 _FAULTS = ("delay", "reset", "isolate", "crash leader", "crash after commit")
@@ -134,7 +134,7 @@ async def releases_of_lost_clients(ring):
     for cell in ring.cells:
         cell.plan, cell.may_live = CellPlan(cell.name, "z1", 2048, 20), cell is ring.cells[0]
     ring.start()
-    if not await ring.until(lambda: _is_ready(ring, ring.cells[0]), 20):
+    if not await ring.until(lambda: _is_registered(ring.cells[0]), 20):
         ring.complain("the cell did not register")
     await story.deploy("first", (("web", "worker"), 2, ""))
 

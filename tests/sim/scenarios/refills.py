@@ -11,7 +11,7 @@ from diegod.v1 import lrp_pb2, volume_pb2
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import Volume, VolumeFolder
 from tests.sim.roles import SimCell
-from tests.sim.scenarios.stories import _is_ready, _write
+from tests.sim.scenarios.stories import _is_registered, _write
 from tests.sim.topology import CellPlan
 
 if TYPE_CHECKING:
@@ -50,7 +50,7 @@ class RefillStory:
     async def start(self) -> SimCell:
         ring = self.ring
         ring.start()
-        await self.expect("the cells register", lambda: all(_is_ready(ring, c) for c in self.cells))
+        await self.expect("the cells register", lambda: all(_is_registered(c) for c in self.cells))
         lrp = LrpDefinition(process_guid="db", rootfs="preloaded:busybox", memory_mb=64)
         lrp.action.run.path, lrp.instances = "/bin/server", 1
         for name in _VOLUMES:

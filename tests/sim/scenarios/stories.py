@@ -17,7 +17,6 @@ from diegod.v1 import lrp_pb2, task_pb2, volume_pb2
 from diegod.v1.definition_pb2 import LrpDefinition, VolumeMount
 from diegod.v1.record_pb2 import Cell, Task
 from diegod.world.ids import SeededIds
-from tests.sim.history import FORMAT
 from tests.sim.roles import MAP_SIZE, SimCell, voter
 from tests.sim.topology import CellPlan
 from tests.sim.users.workload import task_definition
@@ -37,7 +36,7 @@ async def guid_is_kept(ring: "Ring") -> float:
     for other in ring.cells[1:]:
         other.may_live = False
     ring.start()
-    if not await ring.until(lambda: _is_ready(ring, cell), 20):
+    if not await ring.until(lambda: _is_registered(cell), 20):
         ring.complain("the cell did not register")
     definition = task_definition("again", "runs=0.1")
     await _write(ring, "Desire", task_pb2.DesireTaskRequest(definition=definition))
@@ -67,7 +66,7 @@ async def a_clone_boots(ring: "Ring") -> float:
     """The clone is rejected. The original stays registered, and registers again after a reboot."""
     cell = ring.cells[0]
     ring.start()
-    if not await ring.until(lambda: _is_ready(ring, cell), 20):
+    if not await ring.until(lambda: _is_registered(cell), 20):
         ring.complain("the cell did not register")
     incarnation, rejected = cell.agent.status().incarnation, []
 
@@ -104,7 +103,7 @@ async def a_cell_joins(ring: "Ring") -> float:
         cell.plan = CellPlan(cell.name, "z1", 1024, 20)
         cell.may_live = cell in early
     ring.start()
-    if not await ring.until(lambda: all(_is_ready(ring, cell) for cell in early), 20):
+    if not await ring.until(lambda: all(_is_registered(cell) for cell in early), 20):
         ring.complain("the cells did not register")
     for number in range(8):
         lrp = LrpDefinition(process_guid=f"web-{number}", rootfs="preloaded:busybox", memory_mb=128)
@@ -137,7 +136,7 @@ async def volumes_stay_together(ring: "Ring", directory: Path) -> float:
         cell.may_live = cell in cells
         cell.volumes_directory = directory / cell.name
     ring.start()
-    if not await ring.until(lambda: all(_is_ready(ring, cell) for cell in cells), 20):
+    if not await ring.until(lambda: all(_is_registered(cell) for cell in cells), 20):
         ring.complain("the cells did not register")
     for name in "abc":
         partner = "" if name == "a" else "a"
@@ -160,9 +159,8 @@ async def volumes_stay_together(ring: "Ring", directory: Path) -> float:
     return 0.0
 
 
-def _is_ready(ring: "Ring", cell: SimCell) -> bool:
-    is_registered = cell.agent is not None and cell.agent.status().registered
-    return is_registered and ring.history.cluster_format >= FORMAT
+def _is_registered(cell: SimCell) -> bool:
+    return cell.agent is not None and cell.agent.status().registered
 
 
 def _attempt(ring: "Ring") -> int:
