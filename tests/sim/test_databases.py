@@ -1,4 +1,6 @@
-"""Tests the invariants of databases' records, with a seed of the BBS simulation that has them."""
+"""Tests the invariants of databases' records, with seeds of the BBS simulation that have them."""
+
+from collections import Counter
 
 import pytest
 
@@ -7,10 +9,14 @@ from tests.sim.bbs.run import simulate
 
 pytestmark = pytest.mark.long
 
-_SEED = 10
+#: One seed rarely has every operation.
+_SEEDS = (2, 9, 15, 24)
 
 
 def test_records_agree_with_their_parts_under_faults() -> None:
-    report = simulate(_SEED)
-    assert report.violations == [], f"make sim SIM=bbs SEEDS={_SEED}..{_SEED}"
-    assert [each for each in databases.COUNTS if not report.counts[each]] == []
+    counts = Counter()
+    for seed in _SEEDS:
+        report = simulate(seed)
+        assert report.violations == [], f"make sim SIM=bbs SEEDS={seed}..{seed}"
+        counts += report.counts
+    assert [each for each in databases.COUNTS if not counts[each]] == []

@@ -63,7 +63,7 @@ def test_a_row_that_only_one_member_has_is_a_violation(monkeypatch):
 
     start = Ring.start
     monkeypatch.setattr(Ring, "start", start_with_a_stray_row)
-    assert "differ at entry" in simulate(5).violations[0]
+    assert any("differ at entry" in each for each in simulate(5).violations)
 
 
 def test_a_rollout_waits_for_a_request_that_outlasts_the_drain_timeout():

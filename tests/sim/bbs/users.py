@@ -71,6 +71,7 @@ class Person:
         self._chance: random.Random = bbs.chance(name)
         self._number = 0
         self._lrp_revision = 0
+        self._unanswered: dict[str, int] = {}  # request id -> number of instances
         self.tasks: list[str] = []
 
     async def run(self) -> None:
@@ -120,10 +121,14 @@ class Person:
                 request.expected_revision = self._lrp_revision
             reply = await self._write("Lrp", "Scale", request)
         if reply is None:
+            self._unanswered[request.request_id] = instances
             await self._look_up_lrp(guid)
             return
-        revision = reply.desired_lrp.provenance.revision
-        self._bbs.history.acknowledge(request.request_id, revision, revision != self._lrp_revision)
+        history, revision = self._bbs.history, reply.desired_lrp.provenance.revision
+        # An unanswered request for the same number leaves nothing for this one to change.
+        same = (id_ for id_, number in self._unanswered.items() if number == instances)
+        is_new = revision not in (self._lrp_revision, *map(history.effects.get, same))
+        history.acknowledge(request.request_id, revision, is_new)
         self._lrp_revision = revision
 
     async def _look_up_lrp(self, guid: str) -> None:
