@@ -62,6 +62,12 @@ def _bbs(seed: int) -> list[str]:
     return bbs.simulate(seed).violations
 
 
+def _bbs_with_a_wrong_clock(seed: int) -> list[str]:
+    """Change the leader often, so that the member with the wrong clock leads."""
+    weather = Weather({"jump clock": 2, "crash leader": 1}, (0.5, 1.5))
+    return bbs.simulate(seed, weather=weather).violations
+
+
 WORLDS: dict[str, Callable[[int], list[str]]] = {
     "raft": _raft,
     "storms": _storms,
@@ -71,6 +77,7 @@ WORLDS: dict[str, Callable[[int], list[str]]] = {
     "late-brains": _ring_with(ambush.BRAIN_HELD, (15.0, 25.0)),
     "outages": _ring_with("stand still", (8.0, 16.0)),
     "bbs": _bbs,
+    "bbs-clocks": _bbs_with_a_wrong_clock,
 }
 
 

@@ -12,7 +12,7 @@ from diegod.raftbbs.core.clocks.member_clocks import AgreedTime
 from diegod.raftbbs.core.decision import Refused
 from diegod.raftbbs.raft.api import AnswerStatus, Fatal
 from diegod.raftbbs.store.envelope import EnvelopeError
-from tests.mutants.mutant import BBS, RAFT, RING, Mutant
+from tests.mutants.mutant import BBS, RAFT, RING, Chance, Mutant
 from tests.mutants.surgery import around, never_fails, nothing, rewrite, says, without
 
 _CORE = "raftbbs.raft.pysyncobj_adapter:_Core"
@@ -242,7 +242,7 @@ STATE = (
             "core/clocks/test_cluster_clock.py"
             "::test_a_leader_with_a_skewed_clock_uses_the_time_of_the_other_members",
         ),
-        replace(BBS, seeds=40, must=True),
+        Chance("bbs-clocks", 20, must=True),
     ),
     Mutant(
         "low-water-mark-not-moved",

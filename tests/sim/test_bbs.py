@@ -22,7 +22,7 @@ SEEDS = range(1, 25)
 SEEN = sorted(
     mutant.name
     for mutant in MUTANTS.values()
-    if mutant.chance is not None and mutant.chance.world == "bbs" and mutant.chance.must
+    if mutant.chance and mutant.chance.world.startswith("bbs") and mutant.chance.must
 )
 
 
@@ -65,7 +65,7 @@ def test_a_seed_has_the_same_history_in_another_process() -> None:
 def test_each_mutant_violates_an_invariant(name: str) -> None:
     chance = MUTANTS[name].chance
     assert chance is not None
-    found = hunt(MUTANTS[name], "bbs", chance.seeds)
+    found = hunt(MUTANTS[name], chance.world, chance.seeds)
     assert found.unsound == []
     assert found.needed, f"{name} went unseen"
     assert found.says
