@@ -59,7 +59,7 @@ def bakery(dev: Dev, tmp_path: Path) -> Iterator[Path]:
 
 
 def test_a_compose_service_is_deployed_updated_exported_and_removed(dev: Dev, bakery: Path) -> None:
-    up = ("compose", "-f", str(bakery), "up", "-d")
+    up = ("compose", "-f", str(bakery), "up", "-d", "--verbose")
     first = dev.run(*up).succeeded()
     assert "oven is running: 1 of 1" in first.err
     (row,) = ps(dev, "oven")

@@ -107,7 +107,7 @@ def answers(dev: Dev, domain: str, name: str, *addresses: str) -> dict[str, str]
 def test_each_project_has_its_own_names(dev: Dev, projects: Path) -> None:
     def deploy(domain: str) -> str:
         file = str(projects / f"{domain}.yaml")
-        return dev.run("compose", "-f", file, "-p", domain, "up", "-d").succeeded().err
+        return dev.run("compose", "-f", file, "-p", domain, "up", "-d", "--verbose").succeeded().err
 
     for domain in (BLOG, SHOP):
         deploy(domain)

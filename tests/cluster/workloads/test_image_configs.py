@@ -91,7 +91,7 @@ def test_a_compose_service_is_reachable_on_its_images_exposed_port(dev, imported
     imported("backend", *SERVES, *EXPOSES)
     file = tmp_path / "compose.yaml"
     file.write_text("name: exposed\nservices: {backend: {image: backend, mem_limit: 32m}}\n")
-    up = ("compose", "-f", str(file), "up", "-d")
+    up = ("compose", "-f", str(file), "up", "-d", "--verbose")
     try:
         assert "exposes port 8081, 9000, 9001" in dev.run(*up).succeeded().err
         asked = ("wget", "-qO-", "http://backend:8081/index.html")
