@@ -29,6 +29,7 @@ from diegod.process import directory_lock
 from diegod.process.directory_lock import DirectoryInUse, LockedDirectory
 from diegod.process.statuses import DONE, WRONG_USAGE, StartError
 from diegod.raftbbs.offline import bootstrap
+from diegod.raftbbs.offline.dev_members import migrate_together
 from diegod.raftbbs.store.environment import STORE_DIRECTORY
 from diegod.world import Clock, Ids
 
@@ -187,6 +188,8 @@ def give_birth(layout: Layout, ids: Ids) -> None:
             bootstrap.change_addresses(each, voters)
         else:
             bootstrap.init_store(each, ids, layout.cluster_id, voters)
+    if len(voters) > 1:  # a sole member migrates its own store
+        migrate_together([Path(each.node.data_dir) for each in settings.values()])
 
 
 def _on_signals(stopping: asyncio.Event) -> list[int]:

@@ -14,6 +14,7 @@ from typing import overload
 from google.protobuf.message import DecodeError
 
 from diegod.internal.v1.command_pb2 import Batch, Command, Members, Outcome
+from diegod.models.cluster.oldest_release import OLDEST_FORMAT
 from diegod.models.errors import Reason
 from diegod.raftbbs import core
 from diegod.raftbbs.core.cluster.agreement import Comparison
@@ -27,19 +28,16 @@ from diegod.raftbbs.core.decision import (
     Refused,
     Unchanged,
 )
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.kinds import KIND_OF
 from diegod.raftbbs.core.view import CommandContext
 from diegod.raftbbs.store import members, recent_requests
 from diegod.raftbbs.store.audits import AuditTrail
 from diegod.raftbbs.store.envelope import EnvelopeError
 from diegod.raftbbs.store.environment import ReadTransaction, StoreFailed, WriteTransaction
-from diegod.raftbbs.store.state import StateView, StateWriter
+from diegod.raftbbs.store.state import HISTORY_CHANGES, FormatUnknown, StateView, StateWriter
 from diegod.raftbbs.store.tables import Tables
 from diegod.v1.record_pb2 import Change, Provenance
 from diegod.v1.user_pb2 import Credential
-
-HISTORY_CHANGES = 100_000
 
 
 class Outcomes(Sequence[Outcome]):
@@ -90,6 +88,8 @@ class Replica:
     ) -> AppliedEntry:
         """Apply the batch of one log entry within the transaction of the tick."""
         state = StateWriter(self._tables, transaction, self._history_changes)
+        if state.cluster_format() < OLDEST_FORMAT:
+            raise FormatUnknown("this member has no state that it can update: join it again")
         changes: list[Change] = []
         decisions: list[Decision | Outcome] = []
         audits = AuditTrail()
@@ -123,7 +123,7 @@ class Replica:
         A retry of a user's recent write gets the outcome of the attempt that was applied.
         """
         is_tracked = bool(command.request_digest) and command.by.startswith(f"{core.USER}/")
-        if not is_tracked or state.cluster_format() < FORMAT_4:
+        if not is_tracked:
             return self._apply(state, command, changes, audits)
         tables, transaction, now_ns = self._tables, state.transaction, state.now.at_ns
         if earlier := recent_requests.outcome_of(tables, transaction, command, now_ns):
@@ -161,8 +161,6 @@ class Replica:
                 state.remove_record(record, decision.revision)
         elif isinstance(decision, FormatRaised):
             state.raise_format(decision.cluster_format)
-            if decision.records:
-                state.write_records(decision.records, context.revision)
             if decision.changes:
                 provenance = Provenance(revision=context.revision, by=by, cause=cause)
                 changes.extend(state.record(decision.changes, provenance))

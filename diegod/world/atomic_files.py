@@ -5,6 +5,12 @@ from contextlib import suppress
 from pathlib import Path
 
 
+def sync_file(path: Path) -> None:
+    """Sync a file that other code has written."""
+    with path.open("rb") as file:
+        os.fsync(file.fileno())
+
+
 def sync_directory(folder: Path) -> None:
     """Sync a directory so that its new entries are durable. Windows neither can nor needs to."""
     if not hasattr(os, "O_DIRECTORY"):

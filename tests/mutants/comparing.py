@@ -204,9 +204,9 @@ COMPARING = (
     Mutant(
         "chain-of-before-the-format",
         "M15",
-        "hashes from before comparison was enabled cause a false divergence",
+        "members of two releases compute different hashes after the format is raised",
         around("raftbbs.store.state:StateWriter.raise_format", _in_old_chain),
-        ("core/test_formats.py::test_raising_the_format_to_2_resets_the_state_hash",),
+        ("core/test_formats.py::test_raising_the_format_resets_the_state_hash",),
     ),
     Mutant(
         "earlier-life-is-heard",
@@ -231,7 +231,7 @@ COMPARING = (
         "an LRP gets the ports of a definition that was replaced meanwhile",
         rule("address_lrp", _of_another_definition),
         (
-            "core/lrps/test_virtual_addresses.py::test_the_bbs_assigns_an_address_to_an_lrp_from_an_earlier_format",
+            "core/lrps/test_virtual_addresses.py::test_the_bbs_assigns_an_address_to_an_lrp_without_one",
         ),
         command="address_lrp",
     ),
@@ -245,6 +245,15 @@ COMPARING = (
             "core/test_formats.py::test_the_format_cannot_be_raised_twice_in_one_entry",
         ),
         command="raise_format",
+    ),
+    Mutant(
+        "joiner-replays-the-log",
+        "core",
+        "a joining member applies the entries of an earlier format by the current rules",
+        around("raftbbs.raft.message_filter:MessageFilter._is_joining", says(False)),
+        (
+            "raft/test_joining.py::test_a_joining_member_installs_a_snapshot_although_the_log_is_complete",
+        ),
     ),
     Mutant(
         "unknown-format-goes-on",

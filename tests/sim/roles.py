@@ -34,10 +34,10 @@ from diegod.raftbbs.replica import HISTORY_CHANGES, AppliedEntry, Replica
 from diegod.raftbbs.services import ServiceOptions
 from diegod.raftbbs.store import identity as birth_record
 from diegod.raftbbs.store import verification
-from diegod.raftbbs.store.counters import Counters
+from diegod.raftbbs.store.counters import Counters, write_counters
 from diegod.raftbbs.store.environment import Environment, StoreFailed, WriteTransaction
 from diegod.raftbbs.store.identity import StoreIdentity, Voter
-from diegod.raftbbs.store.state import StateView, write_counters
+from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.store.tables import Tables
 from diegod.raftbbs.tick import Inbox, Ticking, TickResult
 from diegod.rpc.client import ClusterClient

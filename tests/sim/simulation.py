@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 
 import structlog
 
-from diegod.raftbbs.core.formats import OLDEST_FORMAT
+from diegod.models.cluster.oldest_release import OLDEST_FORMAT
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.dialer import Dialer

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1d\x64iegod/internal/v1/raft.proto\x12\x12\x64iegod.internal.v1\"\xcf\x01\n\tRaftHello\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x11\n\tmember_id\x18\x02 \x01(\t\x12\x10\n\x08store_id\x18\x03 \x01(\t\x12\x14\n\x0cstore_format\x18\x04 \x01(\r\x12\x12\n\nformat_max\x18\x05 \x01(\r\x12\r\n\x05\x65poch\x18\x06 \x01(\x04\x12\x18\n\x10members_revision\x18\x07 \x01(\x04\x12\x0c\n\x04life\x18\x08 \x01(\x04\x12\x0f\n\x07process\x18\t \x01(\x04\x12\x17\n\x0freadable_format\x18\n \x01(\r\"8\n\x08LogEntry\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x0c\n\x04term\x18\x02 \x01(\x04\x12\x0f\n\x07\x63ommand\x18\x03 \x01(\x0c\"\xb6\x01\n\rAppendEntries\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\x02 \x01(\x04\x12\x14\n\x0chas_previous\x18\x03 \x01(\x08\x12\x16\n\x0eprevious_index\x18\x04 \x01(\x04\x12\x15\n\rprevious_term\x18\x05 \x01(\x04\x12-\n\x07\x65ntries\x18\x06 \x03(\x0b\x32\x1c.diegod.internal.v1.LogEntry\x12\r\n\x05round\x18\x07 \x01(\x04\"\x80\x01\n\x0b\x41ppendReply\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x12\n\nnext_index\x18\x02 \x01(\x04\x12\r\n\x05reset\x18\x03 \x01(\x08\x12\x0f\n\x07success\x18\x04 \x01(\x08\x12\r\n\x05round\x18\x05 \x01(\x04\x12\x12\n\nhash_index\x18\x06 \x01(\x04\x12\x0c\n\x04hash\x18\x07 \x01(\x0c\"\\\n\x0bVoteRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x15\n\rlast_log_term\x18\x02 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x03 \x01(\x04\x12\x10\n\x08transfer\x18\x04 \x01(\x08\"\x19\n\tVoteReply\x12\x0c\n\x04term\x18\x01 \x01(\x04\"M\n\x0ePreVoteRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x15\n\rlast_log_term\x18\x02 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x03 \x01(\x04\"\x1c\n\x0cPreVoteReply\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\x19\n\tStaleTerm\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\x1e\n\x10ReadIndexRequest\x12\n\n\x02id\x18\x01 \x01(\x04\"7\n\x0eReadIndexReply\x12\n\n\x02id\x18\x01 \x01(\x04\x12\n\n\x02ok\x18\x02 \x01(\x08\x12\r\n\x05index\x18\x03 \x01(\x04\"^\n\rSnapshotOffer\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\r\n\x05index\x18\x02 \x01(\x04\x12\x12\n\nindex_term\x18\x03 \x01(\x04\x12\x0c\n\x04size\x18\x04 \x01(\x04\x12\x0e\n\x06\x64igest\x18\x05 \x01(\x0c\"A\n\x0fSnapshotRequest\x12\x0e\n\x06\x64igest\x18\x01 \x01(\x0c\x12\x0e\n\x06offset\x18\x02 \x01(\x04\x12\x0e\n\x06length\x18\x03 \x01(\r\"=\n\rSnapshotChunk\x12\x0e\n\x06\x64igest\x18\x01 \x01(\x0c\x12\x0e\n\x06offset\x18\x02 \x01(\x04\x12\x0c\n\x04\x64\x61ta\x18\x03 \x01(\x0c\"\x1a\n\nTimeoutNow\x12\x0c\n\x04term\x18\x01 \x01(\x04\"#\n\x04\x42usy\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\r\n\x05leads\x18\x02 \x01(\x08\"<\n\nQuarantine\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x12\n\nhash_index\x18\x02 \x01(\x04\x12\x0c\n\x04hash\x18\x03 \x01(\x0c\"2\n\x0bMemberClock\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x10\n\x08\x63lock_ns\x18\x02 \x01(\x10\"\x83\x08\n\tRaftFrame\x12.\n\x05hello\x18\x01 \x01(\x0b\x32\x1d.diegod.internal.v1.RaftHelloH\x00\x12;\n\x0e\x61ppend_entries\x18\x02 \x01(\x0b\x32!.diegod.internal.v1.AppendEntriesH\x00\x12\x37\n\x0c\x61ppend_reply\x18\x03 \x01(\x0b\x32\x1f.diegod.internal.v1.AppendReplyH\x00\x12\x37\n\x0cvote_request\x18\x04 \x01(\x0b\x32\x1f.diegod.internal.v1.VoteRequestH\x00\x12\x33\n\nvote_reply\x18\x05 \x01(\x0b\x32\x1d.diegod.internal.v1.VoteReplyH\x00\x12>\n\x10pre_vote_request\x18\x06 \x01(\x0b\x32\".diegod.internal.v1.PreVoteRequestH\x00\x12:\n\x0epre_vote_reply\x18\x07 \x01(\x0b\x32 .diegod.internal.v1.PreVoteReplyH\x00\x12\x33\n\nstale_term\x18\x08 \x01(\x0b\x32\x1d.diegod.internal.v1.StaleTermH\x00\x12\x42\n\x12read_index_request\x18\t \x01(\x0b\x32$.diegod.internal.v1.ReadIndexRequestH\x00\x12>\n\x10read_index_reply\x18\n \x01(\x0b\x32\".diegod.internal.v1.ReadIndexReplyH\x00\x12;\n\x0esnapshot_offer\x18\x0b \x01(\x0b\x32!.diegod.internal.v1.SnapshotOfferH\x00\x12?\n\x10snapshot_request\x18\x0c \x01(\x0b\x32#.diegod.internal.v1.SnapshotRequestH\x00\x12;\n\x0esnapshot_chunk\x18\r \x01(\x0b\x32!.diegod.internal.v1.SnapshotChunkH\x00\x12\x35\n\x0btimeout_now\x18\x0e \x01(\x0b\x32\x1e.diegod.internal.v1.TimeoutNowH\x00\x12\x34\n\nquarantine\x18\x0f \x01(\x0b\x32\x1e.diegod.internal.v1.QuarantineH\x00\x12(\n\x04\x62usy\x18\x13 \x01(\x0b\x32\x18.diegod.internal.v1.BusyH\x00\x12\x10\n\x08\x63lock_ns\x18\x10 \x01(\x10\x12\x0f\n\x07time_ns\x18\x11 \x01(\x10\x12/\n\x06\x63locks\x18\x12 \x03(\x0b\x32\x1f.diegod.internal.v1.MemberClockB\x07\n\x05\x66rame2[\n\x0bRaftService\x12L\n\x08\x45xchange\x12\x1d.diegod.internal.v1.RaftFrame\x1a\x1d.diegod.internal.v1.RaftFrame(\x01\x30\x01\x42%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1d\x64iegod/internal/v1/raft.proto\x12\x12\x64iegod.internal.v1\"\xcd\x01\n\tRaftHello\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x11\n\tmember_id\x18\x02 \x01(\t\x12\x10\n\x08store_id\x18\x03 \x01(\t\x12\x14\n\x0cstore_format\x18\x04 \x01(\r\x12\r\n\x05\x65poch\x18\x06 \x01(\x04\x12\x18\n\x10members_revision\x18\x07 \x01(\x04\x12\x0c\n\x04life\x18\x08 \x01(\x04\x12\x0f\n\x07process\x18\t \x01(\x04\x12\x17\n\x0freadable_format\x18\n \x01(\rJ\x04\x08\x05\x10\x06R\nformat_max\"8\n\x08LogEntry\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x0c\n\x04term\x18\x02 \x01(\x04\x12\x0f\n\x07\x63ommand\x18\x03 \x01(\x0c\"\xb6\x01\n\rAppendEntries\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\x02 \x01(\x04\x12\x14\n\x0chas_previous\x18\x03 \x01(\x08\x12\x16\n\x0eprevious_index\x18\x04 \x01(\x04\x12\x15\n\rprevious_term\x18\x05 \x01(\x04\x12-\n\x07\x65ntries\x18\x06 \x03(\x0b\x32\x1c.diegod.internal.v1.LogEntry\x12\r\n\x05round\x18\x07 \x01(\x04\"\x98\x01\n\x0b\x41ppendReply\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x12\n\nnext_index\x18\x02 \x01(\x04\x12\r\n\x05reset\x18\x03 \x01(\x08\x12\x0f\n\x07success\x18\x04 \x01(\x08\x12\r\n\x05round\x18\x05 \x01(\x04\x12\x12\n\nhash_index\x18\x06 \x01(\x04\x12\x0c\n\x04hash\x18\x07 \x01(\x0c\x12\x16\n\x0eneeds_snapshot\x18\x08 \x01(\x08\"\\\n\x0bVoteRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x15\n\rlast_log_term\x18\x02 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x03 \x01(\x04\x12\x10\n\x08transfer\x18\x04 \x01(\x08\"\x19\n\tVoteReply\x12\x0c\n\x04term\x18\x01 \x01(\x04\"M\n\x0ePreVoteRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x15\n\rlast_log_term\x18\x02 \x01(\x04\x12\x16\n\x0elast_log_index\x18\x03 \x01(\x04\"\x1c\n\x0cPreVoteReply\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\x19\n\tStaleTerm\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\x1e\n\x10ReadIndexRequest\x12\n\n\x02id\x18\x01 \x01(\x04\"7\n\x0eReadIndexReply\x12\n\n\x02id\x18\x01 \x01(\x04\x12\n\n\x02ok\x18\x02 \x01(\x08\x12\r\n\x05index\x18\x03 \x01(\x04\"^\n\rSnapshotOffer\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\r\n\x05index\x18\x02 \x01(\x04\x12\x12\n\nindex_term\x18\x03 \x01(\x04\x12\x0c\n\x04size\x18\x04 \x01(\x04\x12\x0e\n\x06\x64igest\x18\x05 \x01(\x0c\"A\n\x0fSnapshotRequest\x12\x0e\n\x06\x64igest\x18\x01 \x01(\x0c\x12\x0e\n\x06offset\x18\x02 \x01(\x04\x12\x0e\n\x06length\x18\x03 \x01(\r\"=\n\rSnapshotChunk\x12\x0e\n\x06\x64igest\x18\x01 \x01(\x0c\x12\x0e\n\x06offset\x18\x02 \x01(\x04\x12\x0c\n\x04\x64\x61ta\x18\x03 \x01(\x0c\"\x1a\n\nTimeoutNow\x12\x0c\n\x04term\x18\x01 \x01(\x04\"#\n\x04\x42usy\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\r\n\x05leads\x18\x02 \x01(\x08\"<\n\nQuarantine\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x12\n\nhash_index\x18\x02 \x01(\x04\x12\x0c\n\x04hash\x18\x03 \x01(\x0c\"2\n\x0bMemberClock\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x10\n\x08\x63lock_ns\x18\x02 \x01(\x10\"\x83\x08\n\tRaftFrame\x12.\n\x05hello\x18\x01 \x01(\x0b\x32\x1d.diegod.internal.v1.RaftHelloH\x00\x12;\n\x0e\x61ppend_entries\x18\x02 \x01(\x0b\x32!.diegod.internal.v1.AppendEntriesH\x00\x12\x37\n\x0c\x61ppend_reply\x18\x03 \x01(\x0b\x32\x1f.diegod.internal.v1.AppendReplyH\x00\x12\x37\n\x0cvote_request\x18\x04 \x01(\x0b\x32\x1f.diegod.internal.v1.VoteRequestH\x00\x12\x33\n\nvote_reply\x18\x05 \x01(\x0b\x32\x1d.diegod.internal.v1.VoteReplyH\x00\x12>\n\x10pre_vote_request\x18\x06 \x01(\x0b\x32\".diegod.internal.v1.PreVoteRequestH\x00\x12:\n\x0epre_vote_reply\x18\x07 \x01(\x0b\x32 .diegod.internal.v1.PreVoteReplyH\x00\x12\x33\n\nstale_term\x18\x08 \x01(\x0b\x32\x1d.diegod.internal.v1.StaleTermH\x00\x12\x42\n\x12read_index_request\x18\t \x01(\x0b\x32$.diegod.internal.v1.ReadIndexRequestH\x00\x12>\n\x10read_index_reply\x18\n \x01(\x0b\x32\".diegod.internal.v1.ReadIndexReplyH\x00\x12;\n\x0esnapshot_offer\x18\x0b \x01(\x0b\x32!.diegod.internal.v1.SnapshotOfferH\x00\x12?\n\x10snapshot_request\x18\x0c \x01(\x0b\x32#.diegod.internal.v1.SnapshotRequestH\x00\x12;\n\x0esnapshot_chunk\x18\r \x01(\x0b\x32!.diegod.internal.v1.SnapshotChunkH\x00\x12\x35\n\x0btimeout_now\x18\x0e \x01(\x0b\x32\x1e.diegod.internal.v1.TimeoutNowH\x00\x12\x34\n\nquarantine\x18\x0f \x01(\x0b\x32\x1e.diegod.internal.v1.QuarantineH\x00\x12(\n\x04\x62usy\x18\x13 \x01(\x0b\x32\x18.diegod.internal.v1.BusyH\x00\x12\x10\n\x08\x63lock_ns\x18\x10 \x01(\x10\x12\x0f\n\x07time_ns\x18\x11 \x01(\x10\x12/\n\x06\x63locks\x18\x12 \x03(\x0b\x32\x1f.diegod.internal.v1.MemberClockB\x07\n\x05\x66rame2[\n\x0bRaftService\x12L\n\x08\x45xchange\x12\x1d.diegod.internal.v1.RaftFrame\x1a\x1d.diegod.internal.v1.RaftFrame(\x01\x30\x01\x42%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,43 +33,43 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z#diegod/internal/v1;diegodinternalv1'
   _globals['_RAFTHELLO']._serialized_start=54
-  _globals['_RAFTHELLO']._serialized_end=261
-  _globals['_LOGENTRY']._serialized_start=263
-  _globals['_LOGENTRY']._serialized_end=319
-  _globals['_APPENDENTRIES']._serialized_start=322
-  _globals['_APPENDENTRIES']._serialized_end=504
-  _globals['_APPENDREPLY']._serialized_start=507
-  _globals['_APPENDREPLY']._serialized_end=635
-  _globals['_VOTEREQUEST']._serialized_start=637
-  _globals['_VOTEREQUEST']._serialized_end=729
-  _globals['_VOTEREPLY']._serialized_start=731
-  _globals['_VOTEREPLY']._serialized_end=756
-  _globals['_PREVOTEREQUEST']._serialized_start=758
-  _globals['_PREVOTEREQUEST']._serialized_end=835
-  _globals['_PREVOTEREPLY']._serialized_start=837
-  _globals['_PREVOTEREPLY']._serialized_end=865
-  _globals['_STALETERM']._serialized_start=867
-  _globals['_STALETERM']._serialized_end=892
-  _globals['_READINDEXREQUEST']._serialized_start=894
-  _globals['_READINDEXREQUEST']._serialized_end=924
-  _globals['_READINDEXREPLY']._serialized_start=926
-  _globals['_READINDEXREPLY']._serialized_end=981
-  _globals['_SNAPSHOTOFFER']._serialized_start=983
-  _globals['_SNAPSHOTOFFER']._serialized_end=1077
-  _globals['_SNAPSHOTREQUEST']._serialized_start=1079
-  _globals['_SNAPSHOTREQUEST']._serialized_end=1144
-  _globals['_SNAPSHOTCHUNK']._serialized_start=1146
-  _globals['_SNAPSHOTCHUNK']._serialized_end=1207
-  _globals['_TIMEOUTNOW']._serialized_start=1209
-  _globals['_TIMEOUTNOW']._serialized_end=1235
-  _globals['_BUSY']._serialized_start=1237
-  _globals['_BUSY']._serialized_end=1272
-  _globals['_QUARANTINE']._serialized_start=1274
-  _globals['_QUARANTINE']._serialized_end=1334
-  _globals['_MEMBERCLOCK']._serialized_start=1336
-  _globals['_MEMBERCLOCK']._serialized_end=1386
-  _globals['_RAFTFRAME']._serialized_start=1389
-  _globals['_RAFTFRAME']._serialized_end=2416
-  _globals['_RAFTSERVICE']._serialized_start=2418
-  _globals['_RAFTSERVICE']._serialized_end=2509
+  _globals['_RAFTHELLO']._serialized_end=259
+  _globals['_LOGENTRY']._serialized_start=261
+  _globals['_LOGENTRY']._serialized_end=317
+  _globals['_APPENDENTRIES']._serialized_start=320
+  _globals['_APPENDENTRIES']._serialized_end=502
+  _globals['_APPENDREPLY']._serialized_start=505
+  _globals['_APPENDREPLY']._serialized_end=657
+  _globals['_VOTEREQUEST']._serialized_start=659
+  _globals['_VOTEREQUEST']._serialized_end=751
+  _globals['_VOTEREPLY']._serialized_start=753
+  _globals['_VOTEREPLY']._serialized_end=778
+  _globals['_PREVOTEREQUEST']._serialized_start=780
+  _globals['_PREVOTEREQUEST']._serialized_end=857
+  _globals['_PREVOTEREPLY']._serialized_start=859
+  _globals['_PREVOTEREPLY']._serialized_end=887
+  _globals['_STALETERM']._serialized_start=889
+  _globals['_STALETERM']._serialized_end=914
+  _globals['_READINDEXREQUEST']._serialized_start=916
+  _globals['_READINDEXREQUEST']._serialized_end=946
+  _globals['_READINDEXREPLY']._serialized_start=948
+  _globals['_READINDEXREPLY']._serialized_end=1003
+  _globals['_SNAPSHOTOFFER']._serialized_start=1005
+  _globals['_SNAPSHOTOFFER']._serialized_end=1099
+  _globals['_SNAPSHOTREQUEST']._serialized_start=1101
+  _globals['_SNAPSHOTREQUEST']._serialized_end=1166
+  _globals['_SNAPSHOTCHUNK']._serialized_start=1168
+  _globals['_SNAPSHOTCHUNK']._serialized_end=1229
+  _globals['_TIMEOUTNOW']._serialized_start=1231
+  _globals['_TIMEOUTNOW']._serialized_end=1257
+  _globals['_BUSY']._serialized_start=1259
+  _globals['_BUSY']._serialized_end=1294
+  _globals['_QUARANTINE']._serialized_start=1296
+  _globals['_QUARANTINE']._serialized_end=1356
+  _globals['_MEMBERCLOCK']._serialized_start=1358
+  _globals['_MEMBERCLOCK']._serialized_end=1408
+  _globals['_RAFTFRAME']._serialized_start=1411
+  _globals['_RAFTFRAME']._serialized_end=2438
+  _globals['_RAFTSERVICE']._serialized_start=2440
+  _globals['_RAFTSERVICE']._serialized_end=2531
 # @@protoc_insertion_point(module_scope)

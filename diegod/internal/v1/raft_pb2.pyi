@@ -26,7 +26,6 @@ class RaftHello(_message.Message):
     MEMBER_ID_FIELD_NUMBER: _builtins.int
     STORE_ID_FIELD_NUMBER: _builtins.int
     STORE_FORMAT_FIELD_NUMBER: _builtins.int
-    FORMAT_MAX_FIELD_NUMBER: _builtins.int
     EPOCH_FIELD_NUMBER: _builtins.int
     MEMBERS_REVISION_FIELD_NUMBER: _builtins.int
     LIFE_FIELD_NUMBER: _builtins.int
@@ -37,14 +36,11 @@ class RaftHello(_message.Message):
     store_id: _builtins.str
     store_format: _builtins.int
     """The cluster's current format, as far as the sender knows"""
-    format_max: _builtins.int
-    """The highest format to which a leader of the first release may raise it, at most what that release reads"""
     epoch: _builtins.int
-    """0: the sender knows only the first epoch"""
     members_revision: _builtins.int
     """The revision of the membership record that the sender uses"""
     life: _builtins.int
-    """How many times a process has started with this store. 0: not counted"""
+    """How many times a process has started with this store"""
     process: _builtins.int
     """A random id of the process"""
     readable_format: _builtins.int
@@ -56,7 +52,6 @@ class RaftHello(_message.Message):
         member_id: _builtins.str = ...,
         store_id: _builtins.str = ...,
         store_format: _builtins.int = ...,
-        format_max: _builtins.int = ...,
         epoch: _builtins.int = ...,
         members_revision: _builtins.int = ...,
         life: _builtins.int = ...,
@@ -65,7 +60,7 @@ class RaftHello(_message.Message):
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "epoch", b"epoch", "format_max", b"format_max", "life", b"life", "member_id", b"member_id", "members_revision", b"members_revision", "process", b"process", "readable_format", b"readable_format", "store_format", b"store_format", "store_id", b"store_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "epoch", b"epoch", "life", b"life", "member_id", b"member_id", "members_revision", b"members_revision", "process", b"process", "readable_format", b"readable_format", "store_format", b"store_format", "store_id", b"store_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -146,6 +141,7 @@ class AppendReply(_message.Message):
     ROUND_FIELD_NUMBER: _builtins.int
     HASH_INDEX_FIELD_NUMBER: _builtins.int
     HASH_FIELD_NUMBER: _builtins.int
+    NEEDS_SNAPSHOT_FIELD_NUMBER: _builtins.int
     term: _builtins.int
     next_index: _builtins.int
     reset: _builtins.bool
@@ -155,6 +151,8 @@ class AppendReply(_message.Message):
     """The last applied index at which members compare their states"""
     hash: _builtins.bytes
     """The sender's state hash at hash_index"""
+    needs_snapshot: _builtins.bool
+    """The sender is joining, and accepts no entries until it has a state"""
     def __init__(
         self,
         *,
@@ -165,10 +163,11 @@ class AppendReply(_message.Message):
         round: _builtins.int = ...,
         hash_index: _builtins.int = ...,
         hash: _builtins.bytes = ...,
+        needs_snapshot: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["hash", b"hash", "hash_index", b"hash_index", "next_index", b"next_index", "reset", b"reset", "round", b"round", "success", b"success", "term", b"term"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["hash", b"hash", "hash_index", b"hash_index", "needs_snapshot", b"needs_snapshot", "next_index", b"next_index", "reset", b"reset", "round", b"round", "success", b"success", "term", b"term"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -331,7 +330,7 @@ Global___ReadIndexReply: _TypeAlias = ReadIndexReply  # noqa: Y015
 
 @_typing.final
 class SnapshotOffer(_message.Message):
-    """Offers a snapshot to a member whose log ends before the sender's starts. diegod does not use PySyncObj's
+    """Offers a snapshot to a member that joins, or whose log ends before the sender's starts. diegod does not use PySyncObj's
     snapshot transfer. The snapshot is a file, which the receiver requests in chunks.
     """
 

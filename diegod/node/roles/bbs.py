@@ -17,7 +17,7 @@ from diegod.node.metrics.health import Ready, of_member
 from diegod.node.roles.pending_reboot import RebootWatch
 from diegod.node.roles.quotas import default_quota
 from diegod.node.settings.checks import plugin_problem
-from diegod.process import directory_lock, identity
+from diegod.process import directory_lock, identity, parent, self_restart
 from diegod.process.certificates import update_certificate_alarms
 from diegod.process.encryption_keys import load_configured_keyring
 from diegod.process.live_value import LiveValue
@@ -30,7 +30,6 @@ from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.assembly import Outside, assemble
 from diegod.raftbbs.backup.automatic import sweep_copies
 from diegod.raftbbs.cell_checks import CellChecks
-from diegod.raftbbs.core.formats import FORMAT_3
 from diegod.raftbbs.driver import ThreadDriver
 from diegod.raftbbs.loops import until_one_fails
 from diegod.raftbbs.member import Member
@@ -216,12 +215,8 @@ async def _serve(
 
 def _forwarding(member: Member, dialer: GrpcDialer) -> LeaderForwarding:
     def leader() -> str:
-        """Return the address to forward calls to, or "".
-
-        A leader of format 2 would reject a call in a user's name.
-        """
-        forwards = not member.leadership.leads and MemberHandle(member).has_format(FORMAT_3)
-        return member.leader_address if forwards else ""
+        """Return the address to forward calls to, or ""."""
+        return "" if member.leadership.leads else member.leader_address
 
     def members() -> dict[str, bool]:
         own = member.identity.member_id
@@ -245,6 +240,8 @@ def _exit_process(error: BaseException, environment: Environment, clock: Clock) 
     if isinstance(error, Replaced):
         _log.warning("bbs.replaced", what=str(error))
         print(f"diegod: {error}; this member restarts with the new store.", file=sys.stderr)
+        if not parent.supervisor_pid():
+            self_restart.restart_in_place()
         os._exit(REPLACED)
     print(f"diegod: this member exits because its store or log failed ({error}).", file=sys.stderr)
     _log.error("bbs.failed", why=repr(error))

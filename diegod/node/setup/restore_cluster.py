@@ -22,11 +22,11 @@ from diegod.process import directory_lock
 from diegod.process.statuses import FAILED, WRONG_USAGE, StartError
 from diegod.raftbbs.offline.rebuild import RebuildSource, RebuiltStore, rebuild_store
 from diegod.raftbbs.offsite.errors import BACKUP_ERRORS, reason_of
-from diegod.raftbbs.store.durable import flush_directories
 from diegod.raftbbs.store.environment import STORE_DIRECTORY
 from diegod.raftbbs.store.identity import Voter
 from diegod.security.files import PUBLIC, SECRET, write_over
 from diegod.world import Clock, Ids
+from diegod.world.atomic_files import sync_directory
 
 #: Provides the backup and its keys. It may store files in the directory that it receives.
 SourceLoader = Callable[[Path], Awaitable[RebuildSource]]
@@ -97,9 +97,9 @@ class ClusterRestore:
         files = machine_certificates(machine, issuer, with_router=rebuilt.contents.uses_acme)
         files |= {keys[name]: Path(path).read_bytes() for name, path in source.key_files.items()}
         self._write_files(files)
-        flush_directories((store,))
+        sync_directory(store)
         store.rename(self._store)
-        flush_directories((machine.data_dir,))
+        sync_directory(machine.data_dir)
         admins = rebuilt.contents.admins
         context, user = add_context(issuer, member.api_address, admins, self._environ)
         cluster = rebuilt.manifest.cluster_name
@@ -120,7 +120,8 @@ class ClusterRestore:
         for path in new:
             path.parent.mkdir(mode=0o700, exist_ok=True)
             write_over(path, files[path], SECRET if path.suffix == ".key" else PUBLIC)
-        flush_directories(sorted({path.parent for path in (self._journal, *new)}))
+        for directory in sorted({path.parent for path in (self._journal, *new)}):
+            sync_directory(directory)
 
     def _undo_interrupted(self) -> None:
         """Undo an interrupted restore.

@@ -18,8 +18,8 @@ from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from diegod.raftbbs.store.durable import flush_directories
 from diegod.raftbbs.store.environment import DATA_FILE
+from diegod.world.atomic_files import sync_directory
 
 FORMAT = 1
 _MAGIC = b"diegod backup %d\n" % FORMAT
@@ -96,7 +96,7 @@ def finalize_file(aside: Path, path: Path) -> None:
     """
     os.link(aside, path)
     aside.unlink()
-    flush_directories((path.parent,))
+    sync_directory(path.parent)
 
 
 def is_backup(path: Path) -> bool:

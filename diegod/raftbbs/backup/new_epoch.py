@@ -1,8 +1,8 @@
 """Starts a new epoch in an offline store, after a restore or the loss of its quorum.
 
-One transaction applies the rest of the log, updates the rows (`core.epochs`) and the counters, cuts
-the log to one entry, and sets the voters. After a crash, the store is either the old or the new
-one.
+One transaction migrates a state of an earlier format, applies the rest of the log, updates the rows
+(`core.epochs`) and the counters, cuts the log to one entry, and sets the voters. After a crash, the
+store is either the old or the new one.
 """
 
 from dataclasses import dataclass, replace
@@ -27,12 +27,12 @@ from diegod.raftbbs.raft.journal import (
     write_hard_state,
 )
 from diegod.raftbbs.replica import Replica
-from diegod.raftbbs.store import arrays, recent_requests, stories
-from diegod.raftbbs.store.counters import HASH_BYTES, Counters
+from diegod.raftbbs.store import arrays, migration, recent_requests, stories
+from diegod.raftbbs.store.counters import HASH_BYTES, Counters, write_counters
 from diegod.raftbbs.store.environment import Environment, Table, WriteTransaction
 from diegod.raftbbs.store.identity import META_TABLE, StoreIdentity, Voter
 from diegod.raftbbs.store.identity import write as write_identity
-from diegod.raftbbs.store.state import StateView, write_counters
+from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.store.tables import KeyedRows, NumberedRows, Tables
 from diegod.v1.record_pb2 import (
     Change,
@@ -91,6 +91,7 @@ def begin_epoch(
     tables = Tables.open(environment)
     meta, log = environment.table(META_TABLE), environment.table(LOG_TABLE)
     with environment.begin_write() as transaction:
+        migration.migrate(tables, transaction)
         state = read_hard_state(transaction, meta)
         applied = 0
         if state is not None and finish_log:

@@ -130,7 +130,6 @@ class FormatRaised(NamedTuple):
 
     cluster_format: int
     changes: tuple[RowChange, ...] = ()  # changes that preserve the previous format's behaviour
-    records: tuple[Record, ...] = ()  # the first records of a new kind
 
 
 Decision: TypeAlias = (

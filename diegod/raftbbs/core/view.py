@@ -92,10 +92,10 @@ class View(Protocol):
         """Return the guid of the desired LRP that has this route, or ""."""
 
     def claimants(self, claim: str) -> Sequence[Claimant]:
-        """Return one holder of the claim per domain. There are none before cluster format 4."""
+        """Return one holder of the claim per domain."""
 
     def holders(self, claim: str) -> Sequence[Claimant]:
-        """Return all holders of the claim. There are none before cluster format 4."""
+        """Return all holders of the claim."""
 
     def routers(self) -> Sequence[StoredRouter]:
         """Return all routers. The list is short."""

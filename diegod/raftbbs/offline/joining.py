@@ -10,19 +10,28 @@ import shutil
 from pathlib import Path
 
 from diegod.config.schema import Settings
+from diegod.models.cluster.oldest_release import OLDEST_FORMAT, OLDEST_RELEASE
 from diegod.models.errors import DomainError
 from diegod.process import directory_lock, identity
 from diegod.process.statuses import FAILED, PERMANENT_FAILURE, StartError
 from diegod.raftbbs.offline.bootstrap import voter
+from diegod.raftbbs.raft.journal import FIRST_INDEX
 from diegod.raftbbs.store import identity as identity_record
-from diegod.raftbbs.store.durable import flush_directories
 from diegod.raftbbs.store.environment import STORE_DIRECTORY, StoreFailed
 from diegod.raftbbs.store.identity import StoreIdentity, StoreRefused, Voter
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.methods.cluster import ClusterApi
 from diegod.security.identity import Role
-from diegod.v1.cluster_pb2 import AddMemberReply, AddMemberRequest, BbsMember
+from diegod.v1.cluster_pb2 import (
+    AddMemberReply,
+    AddMemberRequest,
+    BbsMember,
+    GetBbsStatusReply,
+    GetBbsStatusRequest,
+    GetVersionRequest,
+)
 from diegod.world import Clock, Ids
+from diegod.world.atomic_files import sync_directory
 
 _UNFINISHED = "store.joining"
 
@@ -77,11 +86,36 @@ async def _ask(
     dialer = who.dialer()
     try:
         cluster = ClusterClient(dialer, [address], clock, ids)
+        if leader := (await _status(cluster, timeout_s)).leader_address:
+            await _require_snapshot(ClusterClient(dialer, [leader], clock, ids), timeout_s)
         return await ClusterApi.ADD_MEMBER.call(cluster, request, timeout_s)
     except DomainError as error:
         raise StartError(error.message, FAILED) from None
     finally:
         await dialer.close()
+
+
+async def _status(member: ClusterClient, timeout_s: float) -> GetBbsStatusReply:
+    return await ClusterApi.GET_BBS_STATUS.call(member, GetBbsStatusRequest(), timeout_s)
+
+
+async def _require_snapshot(leader: ClusterClient, timeout_s: float) -> None:
+    """Reject a leader that cannot send the snapshot from which a member starts."""
+    status = await _status(leader, timeout_s)
+    if status.cluster_format < OLDEST_FORMAT:
+        raise StartError(
+            f"the cluster has format {status.cluster_format}, which this version cannot join: "
+            f"install diegod {OLDEST_RELEASE} on every machine first",
+            PERMANENT_FAILURE,
+        )
+    # For 0.6 only: its leader sends no snapshot until it has compacted its log.
+    version = await ClusterApi.GET_VERSION.call(leader, GetVersionRequest(), timeout_s)
+    if version.version.startswith("0.6.") and status.log_first_index == FIRST_INDEX:
+        raise StartError(
+            f"the leader {status.member_id} runs diegod {version.version}, which cannot send its "
+            "data to this version. Upgrade the existing members first (diegod upgrade run), or "
+            "join with the leader's version"
+        )
 
 
 def _identity(
@@ -118,6 +152,6 @@ def _make(store: Path, store_identity: StoreIdentity) -> None:
         if store.exists():
             store.rmdir()  # it is empty
         os.rename(unfinished, store)
-        flush_directories((store.parent,))
+        sync_directory(store.parent)
     except (StoreRefused, StoreFailed, OSError) as error:
         raise StartError(f"cannot create the store ({error}). Join again.") from None

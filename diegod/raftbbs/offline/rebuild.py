@@ -19,11 +19,11 @@ from diegod.raftbbs.backup.new_epoch import NewEpoch, begin_epoch, sole_voter
 from diegod.raftbbs.core.cluster.backups import stored_backups
 from diegod.raftbbs.core.stored_text import RESTORED
 from diegod.raftbbs.offline.lost_machines import LostMachine, remove_machines
-from diegod.raftbbs.replica import HISTORY_CHANGES
 from diegod.raftbbs.store import identity
 from diegod.raftbbs.store.copies import open_copy
+from diegod.raftbbs.store.counters import write_counters
 from diegod.raftbbs.store.identity import Voter
-from diegod.raftbbs.store.state import StateView, StateWriter, write_counters
+from diegod.raftbbs.store.state import HISTORY_CHANGES, StateView, StateWriter
 from diegod.raftbbs.store.tables import Tables
 from diegod.v1.backup_pb2 import BackupState, RecoveryData
 from diegod.v1.imported_image_pb2 import ImportedImage

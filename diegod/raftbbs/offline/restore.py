@@ -25,7 +25,6 @@ from diegod.raftbbs.offline.bootstrap import voter
 from diegod.raftbbs.raft.api import Fatal
 from diegod.raftbbs.store import identity
 from diegod.raftbbs.store.copies import open_copy
-from diegod.raftbbs.store.durable import flush_directories
 from diegod.raftbbs.store.envelope import EnvelopeError
 from diegod.raftbbs.store.environment import (
     DATA_FILE,
@@ -42,6 +41,7 @@ from diegod.security.at_rest import Keyring
 from diegod.security.certificate import parse_authorities, share_a_key
 from diegod.security.files import CA_CERTIFICATE
 from diegod.world import Clock, Ids
+from diegod.world.atomic_files import sync_directory
 
 ASIDE_FOLDER = "store.new"
 BEFORE_FOLDER = "store.before-epoch-{}"
@@ -176,11 +176,11 @@ def _begin(
 
 def _put_in_place(data: Path, reborn: NewEpoch) -> None:
     store, aside = data / STORE_DIRECTORY, data / ASIDE_FOLDER
-    flush_directories((aside,))
+    sync_directory(aside)
     if store.exists() and any(store.iterdir()):
         store.rename(data / BEFORE_FOLDER.format(reborn.identity.epoch))
     aside.rename(store)  # this also replaces an empty directory
-    flush_directories((data,))
+    sync_directory(data)
 
 
 def _undo_partial_recovery(data: Path) -> None:

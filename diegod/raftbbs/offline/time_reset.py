@@ -13,8 +13,9 @@ from diegod.internal.v1.command_pb2 import StoredAuthority, StoredToken
 from diegod.raftbbs.core.cluster.machines import AUTHORITY_KEY
 from diegod.raftbbs.core.kinds import KINDS
 from diegod.raftbbs.store import outages
+from diegod.raftbbs.store.counters import write_counters
 from diegod.raftbbs.store.environment import Environment
-from diegod.raftbbs.store.state import StateView, write_counters
+from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.store.tables import Tables
 from diegod.v1.audit_pb2 import AuditEntry
 from diegod.v1.record_pb2 import LrpVersion

@@ -15,8 +15,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from diegod.internal.v1.raft_pb2 import RaftFrame, RaftHello
-from diegod.models.cluster.epochs import EPOCH_FIRST
-from diegod.raftbbs.core.formats import FIRST_RELEASE
+from diegod.models.cluster.oldest_release import OLDEST_FORMAT
 from diegod.raftbbs.raft import formats
 from diegod.raftbbs.raft.frames import FrameRejected
 from diegod.raftbbs.raft.peers import Peers
@@ -79,7 +78,6 @@ class Handshake:
                 member_id=identity.member_id,
                 store_id=identity.store_id,
                 store_format=self._cluster_format(),
-                format_max=FIRST_RELEASE,
                 readable_format=CLUSTER_FORMAT,
                 members_revision=self._peers.revision,
                 epoch=identity.epoch,
@@ -102,15 +100,9 @@ class Handshake:
         return peer in self._members
 
     def readable_format(self, peer: str) -> int:
-        """Return the highest cluster format that a peer can read.
-
-        Without an accepted hello from the peer, assume the format of diegod's first release.
-        """
-        return (
-            formats.readable_format(self._hellos[peer])
-            if self.is_verified_member(peer)
-            else FIRST_RELEASE
-        )
+        """Return the highest cluster format that a peer is known to read."""
+        is_known = self.is_verified_member(peer)
+        return self._hellos[peer].readable_format if is_known else OLDEST_FORMAT
 
     def accepts(self, peer: str, kind: str) -> bool:
         """Return whether a frame of this kind from the peer should be processed.
@@ -175,7 +167,7 @@ class Handshake:
             return f"its store belongs to the member {hello.member_id!r}"
         if reason := formats.compatibility_error(hello, self._cluster_format()):
             return reason
-        if reason := _epoch_error(hello.epoch or EPOCH_FIRST, self._identity.epoch):
+        if reason := _epoch_error(hello.epoch, self._identity.epoch):
             return reason
         if not hello.store_id or hello.store_id == self._identity.store_id:
             return "its store has no unique id: it is a copy"

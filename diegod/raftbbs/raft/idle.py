@@ -5,7 +5,6 @@ delay to their shortest election timeout. A pause of the leader is therefore tol
 as in a busy cluster. The longest timeout does not change, so no election starts later than that.
 """
 
-from diegod.raftbbs.core.formats import FORMAT_7
 from diegod.raftbbs.raft.api import Leadership, Timing
 
 #: Followers change their timeout before the leader changes its interval.
@@ -22,7 +21,7 @@ class IdleLog:
     def observe(self, known: Leadership, now: float) -> None:
         """Record the result of a step."""
         progress = known.term, known.log_last, known.applied_index, known.matches
-        if progress != self._progress or not known.leader_id or known.cluster_format < FORMAT_7:
+        if progress != self._progress or not known.leader_id:
             self._progress, self._progress_at = progress, now
         self._idle_s = now - self._progress_at
         self._is_answered = known.confirmed_round == known.round

@@ -17,7 +17,7 @@ from diegod.internal.v1.raft_pb2 import (
     RaftFrame,
     SnapshotOffer,
 )
-from diegod.raftbbs.core.formats import FIRST_RELEASE
+from diegod.models.cluster.oldest_release import OLDEST_FORMAT
 from diegod.raftbbs.raft import frames
 from diegod.raftbbs.raft.api import Fatal, FrameRejection, LogLimits
 from diegod.raftbbs.raft.append import Accept, Retry, reconcile
@@ -33,6 +33,10 @@ from diegod.raftbbs.raft.snapshot_download import SnapshotDownload
 from diegod.raftbbs.raft.snapshot_upload import SnapshotUpload
 from diegod.raftbbs.raft.state_comparison import StateComparison
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
+
+#: For 0.6 only: its leader answers a request for a snapshot with its whole log, if it has never
+#: compacted that. A joining member then waits for this long before it asks again.
+_ASK_AGAIN_S = 2.0
 
 
 class OutgoingFrames:
@@ -100,14 +104,14 @@ class MessageFilter:
         self._upload = upload
         self._download = download
         self._state_comparison = state_comparison
-        self._needing_snapshot: set[str] = (
-            set()
-        )  # peers that need compacted entries, and so a snapshot
+        self._needing_snapshot: set[str] = set()  # peers that join, or need compacted entries
         self._flows = {peer: Flow(limits.in_flight_bytes) for peer in peers.all}
         self._rewound: dict[str, int] = {}
         self._held: list[str] = []
         self._handling: tuple[AppendEntries, Accept | Retry] | None = None
         self._led_term = 0
+        self._replies_from = float("-inf")
+        self._is_silent = False
         self.round = 0
         """The last heartbeat round that was sent. The frames of this step carry the next one."""
         self._round_used = False
@@ -147,13 +151,13 @@ class MessageFilter:
     def readable_format(self) -> int:
         """Return the highest cluster format that all members can read.
 
-        A peer that is disconnected or has sent no valid hello is assumed to run diegod's first
+        A peer that is disconnected or has sent no valid hello is assumed to run the previous
         release.
         """
         known = [
             self._handshake.readable_format(peer)
             if peer in self._outbox.connected
-            else FIRST_RELEASE
+            else OLDEST_FORMAT
             for peer in self._flows
         ]
         return min([CLUSTER_FORMAT, *known])  # the peers may run later releases
@@ -248,12 +252,25 @@ class MessageFilter:
             raise FrameRejected(f"{library.leader_id} is already the leader of term {message.term}")
         self._journal.require_compacted(message.previous_index, message.previous_term)
         verdict = reconcile(self._journal, library.commit_index, message)
+        if self._is_joining():
+            verdict = Retry(FIRST_INDEX + 1)
+            if message.entries and message.previous_index == FIRST_INDEX:
+                self._replies_from = now + _ASK_AGAIN_S
+        self._is_silent = self._is_joining() and now < self._replies_from
         self.elections.record_leader_contact(now)
         self._handling = message, verdict
         try:
             library.deliver(peer, _for_library(message, verdict))
         finally:
             self._handling = None
+
+    def _is_joining(self) -> bool:
+        """Whether this member is joining. It accepts no entries until it has the leader's state.
+
+        The log can start with entries of an earlier format. The current rules would derive other
+        rows from them, and no comparison would find that: each format restarts the state hash.
+        """
+        return self._state_comparison.cluster_format < OLDEST_FORMAT
 
     def _on_offer(self, peer: str, offer: SnapshotOffer, now: float) -> None:
         """Accept a snapshot offer from the leader of the current term. Ignore other offers."""
@@ -283,7 +300,7 @@ class MessageFilter:
             )
         self._confirmations.echoed(peer, reply.round)
         self._state_comparison.on_reply(peer, reply, library.term)
-        if reply.reset and reply.next_index <= self._journal.first_index:
+        if reply.needs_snapshot or (reply.reset and reply.next_index <= self._journal.first_index):
             self._offer_snapshot(peer, reply, now)
         elif reply.reset:
             self._rewind(peer, reply)
@@ -305,7 +322,7 @@ class MessageFilter:
         self.library.deliver(peer, _reply_for_library(reply, reset=not repeated))
 
     def _offer_snapshot(self, peer: str, reply: AppendReply, now: float) -> None:
-        """Send only heartbeats and snapshot offers to a peer that needs compacted entries.
+        """Send only heartbeats and snapshot offers to a peer that needs a snapshot.
 
         Its match index does not advance until it acknowledges entries itself (F1, F6).
         """
@@ -337,7 +354,8 @@ class MessageFilter:
         if kind == "append_entries":
             return self._append_out(peer, message)
         if kind == "next_node_idx":
-            self._outbox.send(peer, self._state_comparison.add_hash(self._reply_out(message)))
+            if not self._is_silent:
+                self._outbox.send(peer, self._state_comparison.add_hash(self._reply_out(message)))
         elif kind == "request_vote":
             self._outbox.send(peer, self.elections.vote_request(message))
         elif kind == "response_vote":
@@ -373,7 +391,9 @@ class MessageFilter:
             raise Fatal(f"PySyncObj's reply {message} contradicts the expected result {verdict}")
         if isinstance(verdict, Accept):
             return frames.append_reply(append.term, verdict.match + 1, append.round, success=True)
-        return frames.append_reply(append.term, verdict.next_index, append.round, reset=True)
+        reply = frames.append_reply(append.term, verdict.next_index, append.round, reset=True)
+        reply.append_reply.needs_snapshot = self._is_joining()
+        return reply
 
     def _begin_leadership(self, term: int) -> None:
         self._led_term = term
@@ -407,7 +427,7 @@ def _for_library(message: AppendEntries, verdict: Accept | Retry) -> Message:
     For a `Retry`, the message has no entries and fails PySyncObj's own consistency check.
     """
     if isinstance(verdict, Retry):
-        verdict = Accept(message.previous_index, message.previous_term, (), 0, commit_index=0)
+        verdict = Accept(message.previous_index, -1, (), 0, commit_index=0)  # no entry has term -1
     return {
         "type": "append_entries",
         "term": message.term,

@@ -1,9 +1,9 @@
 """Creates, verifies and installs snapshots: file copies of a member's full state.
 
-A member needs a snapshot when the other members' logs start after its last entry. PySyncObj's own
-snapshots are not used, because it advances commit indexes wrongly (F1), acknowledges snapshots that
-did not load (F6), clears the log after a crash (F13), floods the peer (F14), has no digest (F16),
-and forks.
+A member needs a snapshot when it joins, or when the other members' logs start after its last entry.
+PySyncObj's own snapshots are not used, because it advances commit indexes wrongly (F1),
+acknowledges snapshots that did not load (F6), clears the log after a crash (F13), floods the peer
+(F14), has no digest (F16), and forks.
 
 A snapshot is a copy of the sender's LMDB environment. The state tables, the term history and the
 last applied entry belong to the cluster, and the receiver adopts them. The `meta` table (store
@@ -42,10 +42,10 @@ from diegod.raftbbs.raft.journal import (
 from diegod.raftbbs.raft.term_history import TERMS_KEY, decode_history, encode_history, may_contain
 from diegod.raftbbs.store import identity
 from diegod.raftbbs.store.copies import open_copy_like
-from diegod.raftbbs.store.durable import flush_directories, flush_file
 from diegod.raftbbs.store.environment import DATA_FILE, Environment, StoreFailed, StoreMissing
 from diegod.raftbbs.store.identity import META_TABLE, StoreRefused
 from diegod.raftbbs.store.key_registry import KeysRefused
+from diegod.world.atomic_files import sync_directory, sync_file
 
 OUTGOING_DIRECTORY = "outgoing"
 INCOMING_DIRECTORY = "incoming"
@@ -105,7 +105,7 @@ def prepare(environment: Environment, offered: StoreSnapshot, directory: Path) -
     if (ends := _read_last_applied(directory, environment)) != (offered.index, offered.term):
         raise SnapshotRejected(f"it ends with entry {ends}, not {(offered.index, offered.term)}")
     if environment.durable:
-        flush_file(data)
+        sync_file(data)
     with open_copy_like(directory, environment) as staged:
         meta, log = staged.table(META_TABLE), staged.table(LOG_TABLE)
         with staged.begin_write() as transaction:
@@ -144,7 +144,8 @@ def install(
     os.replace(directory / DATA_FILE, environment.path / DATA_FILE)
     failpoints.passes("after_rename")
     if environment.durable:
-        flush_directories((directory, environment.path))
+        sync_directory(directory)
+        sync_directory(environment.path)
 
 
 def digest_of(path: Path) -> bytes:

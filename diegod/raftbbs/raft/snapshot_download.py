@@ -1,4 +1,4 @@
-"""Downloads the leader's snapshot in chunks, by offset, when this member is far behind.
+"""Downloads the leader's snapshot in chunks, by offset, when this member joins or lags.
 
 The leader offers a snapshot. The data is written to a file named after its digest, so the transfer
 resumes after a lost connection or even a restart. The complete file is verified and prepared in the
@@ -153,8 +153,8 @@ class SnapshotDownload:
         self._transfer = _Transfer(peer, snapshot, file, offset, offset, now)
         resumed_from = f" from byte {offset}" if offset else ""
         self.notices.append(
-            f"this member is far behind: downloading a snapshot up to entry {snapshot.index} "
-            f"({snapshot.size} bytes) from {peer}{resumed_from}"
+            f"downloading a snapshot up to entry {snapshot.index} ({snapshot.size} bytes) "
+            f"from {peer}{resumed_from}"
         )
 
     def _advance(self, now: float) -> None:

@@ -1,4 +1,4 @@
-"""Serves a snapshot of this member's state to peers that need entries that it has compacted.
+"""Serves a snapshot of this member's state to peers that join, or need compacted entries.
 
 One snapshot serves all such peers. It is created when the first peer needs it, and offered whenever
 such a peer answers a heartbeat. Peers request it in chunks. It is retained for a while after its

@@ -6,7 +6,6 @@ only timeouts: reads and leases still need a round of heartbeats that a majority
 """
 
 from diegod.internal.v1.raft_pb2 import Busy, RaftFrame
-from diegod.raftbbs.core.formats import FORMAT_5
 from diegod.raftbbs.raft.api import Leadership
 
 CHECK_INTERVAL_S = 0.1
@@ -35,7 +34,7 @@ class StallReports:
         if step_s < STALL_S:
             self._credit_s = min(CREDIT_MAX_S, self._credit_s + _REFILL_RATE * self._pause_s)
             return None
-        if self._credit_s < CHECK_INTERVAL_S or leadership.cluster_format < FORMAT_5:
+        if self._credit_s < CHECK_INTERVAL_S:
             return None
         self._credit_s -= CHECK_INTERVAL_S
         return RaftFrame(busy=Busy(term=leadership.term, leads=leadership.leads))

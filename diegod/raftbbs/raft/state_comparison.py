@@ -5,9 +5,6 @@ A follower reports its latest saved hash with each acknowledgement. The leader c
 and its own (`raftbbs.core.cluster.agreement`). It instructs a follower that differs from the
 majority to stop, and stops itself if its own hash differs. A member stops by raising an exception
 that ends the step and the process, so the wrong state is neither served nor replicated.
-
-In early cluster formats, members may compute different hashes for the same state. In those formats,
-no hash is compared and no member is instructed to stop.
 """
 
 from collections.abc import Callable, Sequence
@@ -18,6 +15,7 @@ from diegod.raftbbs.core.cluster.agreement import Agreement, Comparison, Judgeme
 from diegod.raftbbs.raft import frames
 from diegod.raftbbs.raft.api import Quarantined
 from diegod.raftbbs.raft.step_transaction import StepTransaction
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.environment import ReadTransaction
 
 
@@ -38,7 +36,7 @@ class UncomparedState:
     """A state without hashes, for tests of the log alone."""
 
     def cluster_format(self, transaction: ReadTransaction) -> int:
-        return 1
+        return CLUSTER_FORMAT
 
     def last_comparison(self, transaction: ReadTransaction) -> Comparison | None:
         return None

@@ -8,8 +8,8 @@ and the member then restarts. The member does nothing else during the copy.
 import os
 import shutil
 
-from diegod.raftbbs.store.durable import flush_directories, flush_file
 from diegod.raftbbs.store.environment import DATA_FILE, Environment, StoreFailed
+from diegod.world.atomic_files import sync_directory, sync_file
 
 COMPACTION_DIRECTORY = "compact"
 
@@ -27,12 +27,12 @@ def shrink(environment: Environment) -> str:
         copy = directory / DATA_FILE
         copy.chmod(0o600)
         if environment.durable:
-            flush_file(copy)
+            sync_file(copy)
     except (StoreFailed, OSError) as error:
         shutil.rmtree(directory, ignore_errors=True)
         return str(error)
     os.replace(copy, environment.path / DATA_FILE)
     if environment.durable:
-        flush_directories((environment.path,))
+        sync_directory(environment.path)
     shutil.rmtree(directory, ignore_errors=True)
     return ""

@@ -39,12 +39,11 @@ class StoreStarts:
     def duplicate_error(self, hello: RaftHello) -> str:
         """Return an error if another process has started on the sender's store, otherwise "".
 
-        The other process must have been seen with the same start count or a higher one. diegod's
-        first release does not count starts, so its hellos are always accepted.
+        The other process must have been seen with the same start count or a higher one.
         """
         life, process = self._latest_starts.get(hello.store_id, (0, 0))
         is_same = (hello.life, hello.process) == (life, process)
-        if hello.life > life or is_same or not hello.life:
+        if hello.life > life or is_same:
             return ""
         return (
             f"its store was copied: another process uses it with start count {life}, and this one "

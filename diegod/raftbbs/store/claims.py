@@ -2,8 +2,7 @@
 
 `models.network.claims` defines the claims. A key consists of the digest of the claim, the domain, a
 NUL and the guid of the task or LRP that holds the claim. The guid is empty if an admin granted the
-host name to the domain. A digest is used because keys are not encrypted. The index is empty before
-cluster format 4, and is built when the cluster reaches that format.
+host name to the domain. A digest is used because keys are not encrypted.
 """
 
 import hashlib

@@ -1,14 +1,12 @@
 """Opens a copy of a store as a context manager. All code opens copies through this module.
 
-A copy needs the same encryption keys as its source, and may have an earlier file format. A member's
-own store is opened by `opening`.
+A copy needs the same encryption keys as its source. A member's own store is opened by `opening`.
 """
 
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 
-from diegod.raftbbs.store import migration
 from diegod.raftbbs.store.environment import MAP_SIZE_BYTES, Environment
 from diegod.raftbbs.store.key_registry import open_to_read, unlock
 from diegod.security.at_rest import NO_KEYS, Keyring
@@ -25,13 +23,12 @@ def open_copy(
 ) -> Iterator[Environment]:
     """Open a copy of a store.
 
-    With `to_write`, migrate it to the current file format, and encrypt later writes with the active
-    key. Raises KeysRefused, StoreFailed or StoreMissing, or ValueError if the migration fails.
+    With `to_write`, encrypt later writes with the active key. Raises KeysRefused, StoreFailed or
+    StoreMissing.
     """
     environment = Environment.open(directory, durable=durable, map_size=map_size)
     try:
         if to_write:
-            migration.migrate(environment)
             unlock(environment, keyring)
         else:
             open_to_read(environment, keyring)

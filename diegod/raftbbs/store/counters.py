@@ -5,11 +5,16 @@ from dataclasses import dataclass
 from typing import Self
 
 from diegod.raftbbs.core.formats import FORMAT_8
+from diegod.raftbbs.store.environment import ReadTransaction, WriteTransaction
+from diegod.raftbbs.store.tables import Tables
 
 HASH_BYTES = 32
 #: The latest cluster format that this version supports. `core.formats` lists what each format adds.
 #: The format of the store's file (`identity`) is separate, and changes less often.
 CLUSTER_FORMAT = FORMAT_8
+#: The format of an empty state. A joining member has it until it has installed a snapshot.
+NO_FORMAT = 1
+_KEY = b"counters"
 _COUNTERS = struct.Struct(">QqQQQI32sQ")
 
 
@@ -22,7 +27,7 @@ class Counters:
     numbers: int = 0  # the last row number assigned
     changes: int = 0  # the number of changes in the history
     compacted: int = 0  # changes up to this revision were removed from the history
-    cluster_format: int = 1  # the format that every member can read
+    cluster_format: int = NO_FORMAT  # the format that every member can read
     state_hash: bytes = bytes(HASH_BYTES)
     """A hash chain: it covers the previous hash and everything that the last entry wrote.
 
@@ -45,3 +50,12 @@ class Counters:
     @classmethod
     def unpacked(cls, stored: bytes) -> Self:
         return cls(*_COUNTERS.unpack(stored))
+
+
+def read_counters(tables: Tables, transaction: ReadTransaction) -> Counters:
+    stored = transaction.get(tables.counters, _KEY)
+    return Counters() if stored is None else Counters.unpacked(stored)
+
+
+def write_counters(tables: Tables, transaction: WriteTransaction, counters: Counters) -> None:
+    transaction.put(tables.counters, _KEY, counters.packed())

@@ -10,8 +10,8 @@ from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 from typing import Any
 
-from diegod.raftbbs.store import envelope, migration
-from diegod.raftbbs.store.durable import flush_directories
+from diegod.raftbbs.store import envelope
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT, Counters, write_counters
 from diegod.raftbbs.store.envelope import EnvelopeError
 from diegod.raftbbs.store.environment import (
     MAP_SIZE_BYTES,
@@ -22,12 +22,13 @@ from diegod.raftbbs.store.environment import (
     WriteTransaction,
 )
 from diegod.raftbbs.store.key_registry import KeysRefused, unlock
+from diegod.raftbbs.store.tables import Tables
 from diegod.security.at_rest import NO_KEYS, Keyring
+from diegod.world.atomic_files import sync_directory
 
 STORE_FORMAT = envelope.FORMAT
 META_TABLE = "meta"
 _KEY = b"birth"
-_NEWER_FIELDS = ("learners", "members_revision")  # fields that older stores lack
 
 
 class StoreRefused(Exception):  # noqa: N818  # named for the condition
@@ -80,7 +81,11 @@ class StoreIdentity:
 
 
 def create(directory: Path, identity: StoreIdentity, *, durable: bool = True) -> None:
-    """Create a new member's store in a directory that is empty or does not exist."""
+    """Create a new member's store in a directory that is empty or does not exist.
+
+    The first members of a cluster start with a state of the latest format. A member that joins
+    starts without a state, and gets the leader's.
+    """
     if directory.exists() and any(directory.iterdir()):
         raise StoreRefused(
             f"{directory} is not empty: to prevent data loss, a store is only created in an empty "
@@ -88,12 +93,15 @@ def create(directory: Path, identity: StoreIdentity, *, durable: bool = True) ->
         )
     environment = Environment.open(directory, create=True, durable=durable)
     try:
-        meta = environment.table(META_TABLE)
+        meta, tables = environment.table(META_TABLE), Tables.open(environment)
         with environment.begin_write() as transaction:
             write(transaction, meta, identity)
+            if not identity.members_revision:
+                write_counters(tables, transaction, Counters(cluster_format=CLUSTER_FORMAT))
     finally:
         environment.close()
-    flush_directories((directory, directory.parent))
+    sync_directory(directory)
+    sync_directory(directory.parent)
 
 
 def load(
@@ -108,15 +116,14 @@ def load(
     """Open a store, and return it with its identity.
 
     Raise StoreRefused if the store is missing, or if its identity does not match `member_id` and
-    `cluster_id` (None matches any). A store of an earlier format is migrated. All later writes are
-    encrypted with the active key of `keyring`.
+    `cluster_id` (None matches any). All later writes are encrypted with the active key of
+    `keyring`.
     """
     try:
         environment = Environment.open(directory, durable=durable, map_size=map_size)
     except StoreMissing:
         raise StoreRefused(_no_store_message(directory)) from None
     try:
-        _migrate(environment)
         identity = read(environment)
         _check_expected(directory, identity, member_id, cluster_id)
         unlock(environment, keyring)
@@ -127,13 +134,6 @@ def load(
         environment.close()
         raise
     return environment, identity
-
-
-def _migrate(environment: Environment) -> None:
-    try:
-        migration.migrate(environment)
-    except ValueError as error:
-        raise StoreRefused(f"the store in {environment.path} cannot be read: {error}") from None
 
 
 def read(environment: Environment) -> StoreIdentity:
@@ -201,15 +201,7 @@ def _no_store_message(directory: Path) -> str:
 
 
 def _to_json(identity: StoreIdentity) -> bytes:
-    """Encode the record. Omit empty fields that earlier releases lack, so that they can read it."""
-    record = asdict(identity)
-    for name in _NEWER_FIELDS:
-        if not record[name]:
-            del record[name]
-    for member in (*record["voters"], *record.get("learners", ())):
-        if not member["store_id"]:
-            del member["store_id"]
-    return json.dumps(record, sort_keys=True).encode()
+    return json.dumps(asdict(identity), sort_keys=True).encode()
 
 
 def _from_json(payload: bytes) -> StoreIdentity:

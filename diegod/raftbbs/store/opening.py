@@ -8,8 +8,9 @@ need no subprocess, because a file that passes the page check cannot make LMDB c
 
 from pathlib import Path
 
-from diegod.raftbbs.store import quarantine, structure, verification
-from diegod.raftbbs.store.counters import CLUSTER_FORMAT
+from diegod.models.cluster.oldest_release import OLDEST_FORMAT, OLDEST_RELEASE
+from diegod.raftbbs.store import members, migration, quarantine, structure, verification
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT, NO_FORMAT
 from diegod.raftbbs.store.environment import DATA_FILE, MAP_SIZE_BYTES, Environment, StoreFailed
 from diegod.raftbbs.store.identity import StoreIdentity, StoreRefused, load
 from diegod.raftbbs.store.pages import PagesDamaged
@@ -26,7 +27,10 @@ def open_verified(
     keyring: Keyring = NO_KEYS,
     map_size: int = MAP_SIZE_BYTES,
 ) -> tuple[Environment, StoreIdentity]:
-    """Open a store and verify that a member can use it. Raises StoreRefused or StoreFailed."""
+    """Open a store and verify that a member can use it. Raises StoreRefused or StoreFailed.
+
+    The store of a sole member is migrated if it has an earlier format.
+    """
     quarantine.reject_if_marked(directory)
     tables = _check_pages(directory)
     try:
@@ -41,6 +45,7 @@ def open_verified(
         ) from None
     try:
         _verify(environment, tables)
+        _require_format(environment, identity)
     except BaseException:
         environment.close()
         raise
@@ -52,14 +57,32 @@ def _verify(environment: Environment, tables: tuple[str, ...]) -> None:
         verification.verify(environment, tables)
     except RowsDamaged as error:
         raise damaged(environment.path, str(error)) from None
+
+
+def _require_format(environment: Environment, identity: StoreIdentity) -> None:
+    tables = Tables.open(environment)
     with environment.begin_read() as transaction:
-        cluster_format = StateView(Tables.open(environment), transaction).cluster_format()
+        state = StateView(tables, transaction)
+        cluster_format = state.cluster_format()
+        listed = members.effective(identity, state.members())
     if cluster_format > CLUSTER_FORMAT:
         raise StoreRefused(
             f"the store in {environment.path} has cluster format {cluster_format}, but this "
             f"version of diegod supports formats up to {CLUSTER_FORMAT}: run the version that last "
             "used the store"
         )
+    is_joining = cluster_format == NO_FORMAT and identity.members_revision
+    if cluster_format >= OLDEST_FORMAT or is_joining:
+        return
+    if len(listed.members) > 1:
+        raise StoreRefused(
+            f"the store in {environment.path} has cluster format {cluster_format}, and a rolling "
+            f"upgrade to this version starts from format {OLDEST_FORMAT}: install diegod "
+            f"{OLDEST_RELEASE} on every machine first. To migrate the store offline instead, "
+            "stop all members, run `diegod bbs recover` on one, and join the others again"
+        )
+    with environment.begin_write() as transaction:
+        migration.migrate(tables, transaction)
 
 
 def require_encryption(environment: Environment, keyring: Keyring) -> None:

@@ -12,8 +12,8 @@ from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from diegod.raftbbs.store.durable import flush_directories
 from diegod.raftbbs.store.identity import StoreRefused
+from diegod.world.atomic_files import sync_directory
 
 MARK_FILE = "quarantined"
 
@@ -43,7 +43,7 @@ def put(directory: Path, mark: Mark) -> None:
         os.fsync(descriptor)
     finally:
         os.close(descriptor)
-    flush_directories((directory,))
+    sync_directory(directory)
 
 
 def reject_if_marked(directory: Path) -> None:

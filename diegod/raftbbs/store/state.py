@@ -24,14 +24,19 @@ from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.cluster.agreement import Comparison
 from diegod.raftbbs.core.cluster.machines import AUTHORITY_KEY
 from diegod.raftbbs.core.decision import Record, Row, RowChange
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.kinds import KIND_OF, key_of
 from diegod.raftbbs.core.resources.secrets import secret_key
 from diegod.raftbbs.core.view import Claimant
 from diegod.raftbbs.store import arrays, members, schedules, stories, tombstones, versions
 from diegod.raftbbs.store import claims as claim_index
 from diegod.raftbbs.store import outages as standstills
-from diegod.raftbbs.store.counters import CLUSTER_FORMAT, HASH_BYTES, Counters
+from diegod.raftbbs.store.counters import (
+    CLUSTER_FORMAT,
+    HASH_BYTES,
+    Counters,
+    read_counters,
+    write_counters,
+)
 from diegod.raftbbs.store.environment import ReadTransaction, WriteTransaction
 from diegod.raftbbs.store.tables import (
     R,
@@ -58,7 +63,6 @@ from diegod.v1.record_pb2 import (
 )
 from diegod.v1.user_pb2 import Credential, User
 
-_COUNTERS_KEY = b"counters"
 _INCARNATION_KEY = b"incarnation"
 _SECRETS_KEY = b"secrets"
 _HASHED = struct.Struct(">QqQI")
@@ -67,6 +71,8 @@ _FORMAT_HASHED = b"diegod cluster format %d"
 #: Members compare their state hashes at each log index that is a multiple of this.
 COMPARED_EVERY = 1000
 _COMPARISONS_KEPT = 8
+#: The default number of changes that are retained for watchers.
+HISTORY_CHANGES = 100_000
 
 
 class FormatUnknown(Exception):  # noqa: N818  # named for the condition
@@ -81,8 +87,7 @@ class StateView:
         self.transaction = transaction
 
     def counters(self) -> Counters:
-        stored = self.transaction.get(self.tables.counters, _COUNTERS_KEY)
-        return Counters() if stored is None else Counters.unpacked(stored)
+        return read_counters(self.tables, self.transaction)
 
     def cluster_format(self) -> int:
         return self.counters().cluster_format
@@ -333,8 +338,6 @@ class StateWriter(StateView):
         self.transaction.digest = self._hash
         for key, _ in list(self.transaction.scan(self.tables.comparisons)):
             self.transaction.delete(self.tables.comparisons, key)
-        if cluster_format == FORMAT_4:
-            claim_index.build(self.tables, self.transaction)
 
     def record(self, changes: Sequence[RowChange], provenance: Provenance) -> list[Change]:
         """Write the changes of one command, and advance the revision to `provenance.revision`."""
@@ -383,7 +386,7 @@ class StateWriter(StateView):
         row = decided.row
         row.provenance.CopyFrom(provenance)
         stories.record_change(self, decided.verb, row, self._at)
-        if isinstance(row, claim_index.Holder) and self.now.cluster_format >= FORMAT_4:
+        if isinstance(row, claim_index.Holder):
             self._index_claims(row, is_removed=decided.verb == Change.REMOVED)
         if decided.verb == Change.REMOVED:
             self._remove(row)
@@ -532,8 +535,7 @@ class StateWriter(StateView):
     def _compact(self) -> None:
         """Trim the change history to its limit, and record the last removed revision.
 
-        Remove all changes of that revision. Otherwise release 0.5 rejects the store as damaged,
-        which would prevent a downgrade.
+        Remove all changes of that revision, so that no watcher gets only a part of them.
         """
         excess = self.now.changes - self._history_changes
         if excess <= 0:
@@ -544,10 +546,6 @@ class StateWriter(StateView):
         for key, _ in list(self.transaction.scan(self.tables.changes, stop=end)):
             self.transaction.delete(self.tables.changes, key)
             self.now.changes -= 1
-
-
-def write_counters(tables: Tables, transaction: WriteTransaction, counters: Counters) -> None:
-    transaction.put(tables.counters, _COUNTERS_KEY, counters.packed())
 
 
 def _process_prefix(process_guid: str) -> bytes:

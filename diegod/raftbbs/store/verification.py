@@ -23,7 +23,6 @@ from google.protobuf.message import DecodeError
 
 from diegod.internal.v1.command_pb2 import RecentRequest
 from diegod.models.network.routes import claims
-from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.kinds import key_of
 from diegod.raftbbs.store import claims as claim_index
 from diegod.raftbbs.store import freshness, recent_requests, tombstones
@@ -31,6 +30,7 @@ from diegod.raftbbs.store.arrays import OutcomeCheck
 from diegod.raftbbs.store.counters import HASH_BYTES, Counters
 from diegod.raftbbs.store.envelope import EnvelopeError
 from diegod.raftbbs.store.environment import Environment, ReadTransaction, Table
+from diegod.raftbbs.store.migration import CLAIMS_FORMAT
 from diegod.raftbbs.store.state import StateView, process_key
 from diegod.raftbbs.store.tables import (
     KeyedRows,
@@ -263,7 +263,7 @@ class Verification:
 
     def _check_claims(self) -> None:
         tables, expected, found = self._tables, _Sum(), _Sum()
-        if self._counters.cluster_format >= FORMAT_4:
+        if self._counters.cluster_format >= CLAIMS_FORMAT:
             for key in claim_index.expected_keys(tables, self._transaction):
                 expected.add(key)
         for key, _ in self._scan(tables.claims):

@@ -15,7 +15,6 @@ import heapq
 import random
 from collections.abc import Callable
 from concurrent.futures import Future
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -34,7 +33,6 @@ from diegod.raftbbs.raft.api import (
 from diegod.raftbbs.raft.engine import Engine
 from diegod.raftbbs.raft.snapshot import Background, inline
 from diegod.raftbbs.raft.stalls import CHECK_INTERVAL_S, StallReports
-from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.environment import ReadTransaction, WriteTransaction
 from diegod.raftbbs.store.identity import StoreIdentity, Voter, create, load
 from diegod.raftbbs.store.members import initial_members
@@ -219,7 +217,7 @@ class World:
     def _report_stall(self, member: Member, life: int, reports: StallReports, began: float) -> None:
         if member.engine is None or member.life != life or self.now >= member.busy_until:
             return
-        leadership = replace(member.leadership(), cluster_format=CLUSTER_FORMAT)
+        leadership = member.leadership()
         if frame := reports.check(leadership, self.now - began):
             for peer, line in self.network.lines_from(member.id).items():
                 self.network.send(member.id, peer, line, frame)

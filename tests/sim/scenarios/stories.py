@@ -10,6 +10,7 @@ from diegod.internal.v1.raft_pb2 import RaftFrame, RaftHello, VoteRequest
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.raft.engine import Engine
 from diegod.raftbbs.store import identity as birth_record
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.identity import StoreIdentity
 from diegod.rpc.ring import RingClient
 from diegod.security.identity import Role
@@ -203,7 +204,10 @@ def _votes_for(candidate: str, folder: Path, birth: StoreIdentity) -> bool:
             cluster_id=birth.cluster_id,
             member_id=candidate,
             store_id=f"store of {candidate}",
-            store_format=birth.store_format,
+            store_format=CLUSTER_FORMAT,
+            readable_format=CLUSTER_FORMAT,
+            epoch=birth.epoch,
+            life=1,
         )
         asking = VoteRequest(term=5, last_log_term=1, last_log_index=10)
         inbox = [(candidate, RaftFrame(hello=hello)), (candidate, RaftFrame(vote_request=asking))]

@@ -13,7 +13,7 @@ _WITHOUT_LMDB = """\
 import sys
 sys.modules["lmdb"] = None
 import diegod.raftbbs.backup.file  # for `bbs snapshot save`
-import diegod.raftbbs.store.migration  # for `upgrade check` and `upgrade run`
+import diegod.raftbbs.store.counters  # for `upgrade check` and `upgrade run`
 from diegod.cli import main
 main()
 """

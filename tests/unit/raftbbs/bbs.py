@@ -171,7 +171,7 @@ async def _led(member: Member, task: "asyncio.Task[None]") -> None:
     async with asyncio.timeout(5):
         while not (member.leadership.leads and member.leadership.noop_applied):
             assert not task.done(), task.exception()
-            await asyncio.sleep(0)  # the format is raised within a few event loop iterations
+            await asyncio.sleep(0)
 
 
 def a_task(guid: str = "t1", **fields: Any) -> TaskDefinition:

@@ -13,7 +13,6 @@ from diegod.internal.v1.command_pb2 import Command, Members, UpsertDomain
 from diegod.models.errors import Reason
 from diegod.raftbbs.driver import LoopDriver, ThreadDriver
 from diegod.raftbbs.member import Member
-from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.tick import Inbox, TickResult
 from diegod.world import SystemClock
 from tests.unit.raftbbs.bbs import ANN, Parts, parts, refused
@@ -42,12 +41,9 @@ async def threaded(folder: Path) -> AsyncIterator[Running]:
 
 
 async def _wait_until_idle(member: Member) -> None:
-    """Wait until the member is the leader and has raised its format.
-
-    After that, the member makes no writes of its own.
-    """
+    """Wait until the member is the leader. After that, it makes no writes of its own."""
     async with asyncio.timeout(5):
-        while member.leadership.cluster_format < CLUSTER_FORMAT:
+        while not member.leadership.noop_applied:
             await asyncio.sleep(0.001)
 
 

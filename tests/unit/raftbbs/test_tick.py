@@ -17,6 +17,7 @@ from diegod.internal.v1.command_pb2 import (
     UpsertDomain,
 )
 from diegod.internal.v1.raft_pb2 import RaftFrame
+from diegod.models.cluster.oldest_release import OLDEST_FORMAT
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.core.cluster.leases import GRACE_S, LeaseTable
 from diegod.raftbbs.raft.api import (
@@ -29,7 +30,7 @@ from diegod.raftbbs.raft.api import (
     StepResult,
 )
 from diegod.raftbbs.raft.membership import Membership
-from diegod.raftbbs.store.counters import CLUSTER_FORMAT, Counters
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT, Counters, write_counters
 from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.tick import (
     Inbox,
@@ -299,14 +300,20 @@ def test_a_new_leader_starts_from_the_replicated_time(tmp_path: Path) -> None:
         again.parts.environment.close()
 
 
-def test_a_new_leader_raises_the_format_once_all_members_can_read_it(bench: Bench) -> None:
+def test_a_new_leader_raises_the_format_once_all_members_can_read_it(tmp_path: Path) -> None:
+    made = parts(tmp_path / "m1", now=BEGIN)
+    with made.environment.begin_write() as transaction:
+        write_counters(made.tables, transaction, Counters(cluster_format=OLDEST_FORMAT))
+    made.environment.close()
+    bench = Bench(parts(tmp_path / "m1", now=BEGIN))
     bench.lead()
-    for _ in range(2 * CLUSTER_FORMAT):
+    for _ in range(3):
         bench.tick()
     assert bench.counters().cluster_format == CLUSTER_FORMAT
     last = bench.tick().leadership.log_last
     bench.pass_time(30.0)
     assert bench.tick().leadership.log_last == last
+    bench.parts.environment.close()
 
 
 def _change(*members: Member, revision: int = 0) -> Command:
@@ -319,8 +326,6 @@ M1, LEARNER = Member(member_id=MEMBER), Member(member_id="m2", learner=True, sto
 
 def test_a_membership_change_gets_its_own_entry(bench: Bench) -> None:
     bench.lead()
-    while bench.counters().cluster_format < CLUSTER_FORMAT:
-        bench.tick()
     result = bench.answers(
         Submission(1, [_domain("a")]),
         Submission(2, [_change(M1, LEARNER)]),

@@ -4,14 +4,12 @@ from collections.abc import Iterator
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
-from diegod.models.settings.keys import PUBLISH_ALL
-from diegod.models.settings.table import setting_key
 from diegod.raftbbs.core.cluster.isolation_default import isolating_members
-from diegod.raftbbs.core.decision import Decision, FormatRaised, Refused, RowChange, created
-from diegod.raftbbs.core.formats import FORMAT_5, FORMAT_8
+from diegod.raftbbs.core.decision import Decision, FormatRaised, Refused, RowChange
+from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.resources.domains import stored_domain
 from diegod.raftbbs.core.view import CommandContext, View
-from diegod.v1.record_pb2 import Domain, Setting
+from diegod.v1.record_pb2 import Domain
 
 
 def raise_format(view: View, command: c.RaiseFormat, context: CommandContext) -> Decision:
@@ -23,10 +21,7 @@ def raise_format(view: View, command: c.RaiseFormat, context: CommandContext) ->
             f"the cluster has format {now}, so it can only be raised to {now + 1}, not to "
             f"{command.cluster_format}",
         )
-    is_decided = view.get(Setting, setting_key(PUBLISH_ALL)) is not None
-    if command.cluster_format == FORMAT_5 and not is_decided and view.has_lrps():
-        stays_open = created(Setting(key=PUBLISH_ALL, values=["true"]))
-        return FormatRaised(FORMAT_5, stays_open.changes)
+    # For 0.6 only: its domains are open, and their workloads can rely on that.
     if command.cluster_format == FORMAT_8 and not isolating_members(view):
         return FormatRaised(FORMAT_8, tuple(_keep_domains_open(view, context)))
     return FormatRaised(command.cluster_format)

@@ -6,16 +6,13 @@ Does not belong here: the address range and its layout (`models.network.services
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.network.services import BLOCKS, block_addresses
 from diegod.raftbbs.core.decision import Decision, Unchanged, changed
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import DesiredLrp
 
 
 def is_due(view: View, desired: DesiredLrp) -> bool:
-    """Whether an LRP needs an address: in format 3 if it has ports, and always from format 4."""
-    from_format = FORMAT_3 if desired.ports else FORMAT_4
-    return not desired.virtual_address and view.cluster_format() >= from_format
+    return not desired.virtual_address
 
 
 def allot(view: View, desired: DesiredLrp) -> None:
@@ -31,7 +28,7 @@ def allot(view: View, desired: DesiredLrp) -> None:
 def address(view: View, command: c.AddressLrp, context: CommandContext) -> Decision:
     """Assign an address to an existing LRP.
 
-    The BBS sends this command, with the ports of the definition that it names.
+    For 0.6 only: its leader sends this command for each LRP without an address.
     """
     desired = view.desired_lrp(command.process_guid)
     if desired is None:

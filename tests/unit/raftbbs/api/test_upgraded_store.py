@@ -11,6 +11,7 @@ import pytest
 
 from diegod.models.errors import Reason
 from diegod.raftbbs.store.environment import DATA_FILE
+from diegod.raftbbs.store.opening import open_verified
 from diegod.raftbbs.store.verification import verify
 from diegod.v1.cluster_pb2 import NameCollision
 from tests.unit.raftbbs import bbs as member
@@ -24,6 +25,7 @@ STORE = Path(__file__).parents[3] / "releases" / "format-3" / "data.mdb.gz"
 async def teams(tmp_path, monkeypatch):
     monkeypatch.setattr(member, "MEMBER", "bbs-1")
     (tmp_path / DATA_FILE).write_bytes(gzip.decompress(STORE.read_bytes()))
+    open_verified(tmp_path)[0].close()
     async with running(tmp_path) as bbs:
         yield Teams(bbs)
         verify(bbs.member.environment)

@@ -17,7 +17,6 @@ from diegod.raftbbs.raft.engine import Engine
 from diegod.raftbbs.raft.journal import LOG_TABLE, last_index, read_hard_state
 from diegod.raftbbs.replica import Replica
 from diegod.raftbbs.store import identity
-from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.environment import Environment
 from diegod.raftbbs.store.identity import META_TABLE, Voter
 from diegod.raftbbs.store.tables import Tables
@@ -236,7 +235,6 @@ def test_changes_caused_by_a_new_epoch_appear_in_the_rows_story(store: Environme
     schedule = TaskSchedule(name="nightly", domain="d", cron="@daily")
     desire = c.DesireSchedule(schedule=schedule, definition=b"s", task_definition=b"t")
     commands = [
-        command("bbs/m1", raise_format=c.RaiseFormat(cluster_format=2)),
         command("user/ann", desire_schedule=desire),
     ]
     batch = c.Batch(at_ns=BEGIN, commands=commands).SerializeToString()
@@ -265,10 +263,8 @@ def test_settings_jobs_waiting_versions_and_layers_are_retained(store: Environme
     grant = c.SetSetting(key="grants", domain="d", cell_ids=["c1"], values=["privileged"])
     with state_of(store) as state:
         lock = state.lock("brain")
-        formats = range(state.cluster_format() + 1, CLUSTER_FORMAT + 1)
     assert lock is not None
     commands = [
-        *(command("bbs/m1", raise_format=c.RaiseFormat(cluster_format=each)) for each in formats),
         command("brain/b1", release_lock=c.ReleaseLock(name="brain", token=lock.token)),
         command("user/ann", set_setting=grant),
         command("user/ann", upsert_domain=c.UpsertDomain(domain="d", jobs=[job])),
@@ -295,5 +291,5 @@ def test_settings_jobs_waiting_versions_and_layers_are_retained(store: Environme
         assert state.lrp_definition("web", desired.waiting.definition_revision) == b"next"
         assert list(domain.jobs) == [job]
         settings = {each.key: list(each.values) for each in state.scan(Setting)}
-        assert settings == {"grants": ["privileged"], "publish-all": ["true"]}
+        assert settings == {"grants": ["privileged"]}
         assert stored_layer.layer_domain == "d"

@@ -3,12 +3,12 @@
 from dataclasses import dataclass
 from pathlib import Path
 
-from diegod.internal.v1.command_pb2 import AdoptInstance, Batch, Command, Outcome, RaiseFormat
+from diegod.internal.v1.command_pb2 import AdoptInstance, Batch, Command, Outcome
 from diegod.models.definitions.features import CELL_FEATURES
 from diegod.raftbbs.backup.new_epoch import begin_epoch
 from diegod.raftbbs.core.stored_text import RESTORED
 from diegod.raftbbs.replica import AppliedEntry, Replica
-from diegod.raftbbs.store.counters import CLUSTER_FORMAT
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT, Counters, write_counters
 from diegod.raftbbs.store.environment import Environment
 from diegod.raftbbs.store.identity import StoreIdentity, Voter
 from diegod.raftbbs.store.state import StateView
@@ -39,10 +39,9 @@ class ReplicaBoard:
     ) -> "ReplicaBoard":
         environment = Environment.open(path, create=True, durable=False)
         tables = Tables.open(environment)
-        board = ReplicaBoard(environment, tables, Replica(tables, history_changes))
-        for each in range(2, cluster_format + 1):
-            board.say("bbs/m1", raise_format=RaiseFormat(cluster_format=each))
-        return board
+        with environment.begin_write() as transaction:
+            write_counters(tables, transaction, Counters(cluster_format=cluster_format))
+        return ReplicaBoard(environment, tables, Replica(tables, history_changes))
 
     def entry(self, *commands: Command) -> AppliedEntry:
         self.index += 1

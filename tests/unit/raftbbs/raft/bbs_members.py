@@ -5,7 +5,6 @@ from diegod.internal.v1.command_pb2 import (
     CancelTask,
     Command,
     DesireTask,
-    RaiseFormat,
 )
 from diegod.raftbbs.replica import Replica
 from diegod.raftbbs.store.environment import WriteTransaction
@@ -55,10 +54,6 @@ class BbsMember(Member):
 
 def entry(*commands: Command) -> bytes:
     return Batch(at_ns=1, commands=commands).SerializeToString()
-
-
-def raise_format_entry(cluster_format: int = 2) -> bytes:
-    return entry(Command(by="bbs/A", raise_format=RaiseFormat(cluster_format=cluster_format)))
 
 
 def desire_task_entry(task_guid: str) -> bytes:

@@ -13,7 +13,7 @@ from typing import Any
 
 from diegod.internal.v1.command_pb2 import Member as MemberRow
 from diegod.internal.v1.command_pb2 import Members
-from diegod.internal.v1.raft_pb2 import RaftFrame
+from diegod.internal.v1.raft_pb2 import RaftFrame, RaftHello
 from diegod.raftbbs.raft.api import (
     Confirmation,
     FrameRejection,
@@ -27,6 +27,7 @@ from diegod.raftbbs.raft.api import (
 )
 from diegod.raftbbs.raft.elections import _PreVote
 from diegod.raftbbs.raft.engine import Engine
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.environment import ReadTransaction, Table, WriteTransaction
 from diegod.raftbbs.store.identity import StoreIdentity, Voter, create, load
 from diegod.security.at_rest import NO_KEYS, Keyring
@@ -332,3 +333,17 @@ def lab(ids: str = "ABC", **options: Any) -> Iterator[Lab]:
             yield cluster
         finally:
             cluster.crash(*list(cluster.members))
+
+
+def hello_of(peer: str, **fields: Any) -> RaftHello:
+    """Return the hello of a lab member, with these fields changed."""
+    usual = {
+        "cluster_id": "cluster",
+        "member_id": peer,
+        "store_id": f"store-{peer}",
+        "store_format": CLUSTER_FORMAT,
+        "readable_format": CLUSTER_FORMAT,
+        "epoch": 1,
+        "life": 100,  # later than each start in a test
+    }
+    return RaftHello(**usual | fields)

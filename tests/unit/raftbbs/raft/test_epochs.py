@@ -5,7 +5,6 @@ from dataclasses import replace
 
 import pytest
 
-from diegod.internal.v1.raft_pb2 import RaftFrame, RaftHello
 from diegod.raftbbs.store import identity
 from diegod.raftbbs.store.identity import META_TABLE
 from tests.unit.raftbbs.raft.lab import Lab, lab
@@ -70,15 +69,6 @@ def test_candidate_of_a_later_epoch_gets_no_vote(cluster: Lab) -> None:
         cluster.step("C")
         cluster.pump("C", "B")
     assert not cluster.step("B").leadership.leads
-
-
-def test_hello_without_an_epoch_is_treated_as_the_first_epoch(cluster: Lab) -> None:
-    """Older releases do not send an epoch."""
-    hello = RaftHello(cluster_id="cluster", member_id="B", store_id="store-B", store_format=2)
-    cluster.refused.clear()
-    cluster.members["A"].inbox.append(("B", RaftFrame(hello=hello)))
-    cluster.step("A")
-    assert _reasons(cluster, "A", "B") == set()
 
 
 def test_hello_contains_the_members_epoch(cluster: Lab) -> None:

@@ -9,9 +9,7 @@ from diegod.internal.v1.raft_pb2 import RaftFrame, RaftHello
 from diegod.raftbbs.raft.api import FrameRejection
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.identity import create, read
-from tests.unit.raftbbs.raft.lab import Lab, lab
-
-HELLO = RaftHello(cluster_id="cluster", member_id="B", store_id="store-B", store_format=1)
+from tests.unit.raftbbs.raft.lab import Lab, hello_of, lab
 
 
 @pytest.fixture
@@ -22,28 +20,20 @@ def cluster() -> Iterator[Lab]:
         yield cluster
 
 
-def _hello_with(**fields: object) -> RaftHello:
-    hello = RaftHello()
-    hello.CopyFrom(HELLO)
-    for name, value in fields.items():
-        setattr(hello, name, value)
-    return hello
-
-
 @pytest.mark.parametrize(
     ("hello", "reason"),
     [
-        (_hello_with(cluster_id="other"), "its store belongs to the cluster 'other'"),
-        (_hello_with(member_id="C"), "its store belongs to the member 'C'"),
+        (hello_of("B", cluster_id="other"), "its store belongs to the cluster 'other'"),
+        (hello_of("B", member_id="C"), "its store belongs to the member 'C'"),
         (
-            _hello_with(store_format=CLUSTER_FORMAT + 1),
+            hello_of("B", store_format=CLUSTER_FORMAT + 1),
             f"it reports cluster format {CLUSTER_FORMAT + 1}, but this version supports "
             f"formats up to {CLUSTER_FORMAT}: upgrade diegod on this member",
         ),
-        (_hello_with(store_id=""), "its store has no unique id: it is a copy"),
-        (_hello_with(store_id="store-A"), "its store has no unique id: it is a copy"),
+        (hello_of("B", store_id=""), "its store has no unique id: it is a copy"),
+        (hello_of("B", store_id="store-A"), "its store has no unique id: it is a copy"),
         (
-            _hello_with(store_id="new"),
+            hello_of("B", store_id="new"),
             "its store is 'new', but 'store-B' is expected: it must not vote",
         ),
     ],
@@ -59,7 +49,7 @@ def test_all_frames_from_a_peer_with_the_wrong_store_id_are_rejected(
     refused = cluster.step("A", seconds=0.1).refused
     assert {rejection.reason for rejection in refused} == {reason}
     assert cluster.kinds("A", "B") == []
-    cluster.members["A"].inbox.append(("B", RaftFrame(hello=HELLO)))
+    cluster.members["A"].inbox.append(("B", RaftFrame(hello=hello_of("B"))))
     cluster.step("A", seconds=0.1)
     assert cluster.kinds("A", "B") == ["append_entries"]
 
@@ -90,6 +80,6 @@ def test_a_voter_that_lost_its_disk_does_not_vote(cluster: Lab) -> None:
 def test_peer_store_id_is_remembered_across_a_restart(cluster: Lab) -> None:
     cluster.crash("A")
     cluster.members["A"] = cluster.member_class(cluster, "A")
-    hello = _hello_with(store_id="new")
+    hello = hello_of("B", store_id="new")
     cluster.members["A"].inbox.append(("B", RaftFrame(hello=hello)))
     assert "but 'store-B' is expected" in cluster.step("A").refused[0].reason

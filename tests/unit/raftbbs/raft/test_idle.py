@@ -2,17 +2,12 @@
 
 from contextlib import contextmanager
 
-import pytest
-
-from diegod.raftbbs.raft.state_comparison import UncomparedState
 from tests.unit.raftbbs.raft.lab import lab
 
 
 @contextmanager
-def idle_cluster(cluster_format=7):
-    state = UncomparedState()
-    state.cluster_format = lambda transaction: cluster_format
-    with lab(state=state) as cluster:
+def idle_cluster():
+    with lab() as cluster:
         cluster.elect("A", "BC")
         for _ in range(30):
             heartbeat(cluster)
@@ -29,10 +24,9 @@ def heartbeat(cluster, followers="BC"):
     return round(waited_s, 3)
 
 
-@pytest.mark.parametrize(("cluster_format", "interval_s"), [(6, 0.1), (7, 0.2)])
-def test_heartbeats_slow_down_only_when_all_members_expect_it(cluster_format, interval_s):
-    with idle_cluster(cluster_format) as cluster:
-        assert {heartbeat(cluster) for _ in range(10)} == {interval_s}
+def test_an_idle_leader_sends_half_as_many_heartbeats():
+    with idle_cluster() as cluster:
+        assert {heartbeat(cluster) for _ in range(10)} == {0.2}
 
 
 def test_followers_tolerate_the_same_pause_and_wait_no_longer():

@@ -5,10 +5,10 @@ from contextlib import contextmanager
 
 import pytest
 
-from diegod.internal.v1.raft_pb2 import RaftFrame, RaftHello, VoteReply
+from diegod.internal.v1.raft_pb2 import RaftFrame, VoteReply
 from diegod.raftbbs.raft.api import AnswerStatus, LogLimits, RaftRole
 from diegod.raftbbs.raft.elections import Elections
-from tests.unit.raftbbs.raft.lab import Lab, lab
+from tests.unit.raftbbs.raft.lab import Lab, hello_of, lab
 
 CHANGE_IN_FLIGHT = "another membership change is in progress, or this member has just become leader"
 
@@ -70,7 +70,7 @@ def test_follower_rejects_a_membership_change() -> None:
 def test_alarm_is_cleared_when_its_member_is_removed_or_replaced(learners: dict[str, str]) -> None:
     with lab() as cluster:
         _elect_and_settle(cluster)
-        foreign = RaftHello(cluster_id="cluster", member_id="C", store_id="lost", store_format=2)
+        foreign = hello_of("C", store_id="lost")
         cluster.members["A"].inbox.append(("C", RaftFrame(hello=foreign)))
         cluster.step("A")
         (alarm,) = cluster.leadership("A").alarms

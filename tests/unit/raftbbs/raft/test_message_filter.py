@@ -7,12 +7,11 @@ from diegod.internal.v1.raft_pb2 import (
     AppendReply,
     LogEntry,
     RaftFrame,
-    RaftHello,
     ReadIndexRequest,
 )
 from diegod.raftbbs.raft import journal
 from diegod.raftbbs.raft.api import COMMAND_BYTES_MAX, AnswerStatus, Fatal, LogLimits
-from tests.unit.raftbbs.raft.lab import Lab, lab
+from tests.unit.raftbbs.raft.lab import Lab, hello_of, lab
 from tests.unit.raftbbs.raft.raw_library import SUCCESS, RawCluster, raw_cluster
 from tests.unit.raftbbs.raft.scenarios import acknowledge_late
 
@@ -170,7 +169,7 @@ def test_second_leader_of_a_term_is_rejected() -> None:
 @pytest.mark.parametrize("peer", ["D", ""])
 def test_hello_from_a_non_member_is_rejected(peer: str) -> None:
     with lab() as cluster:
-        hello = RaftHello(cluster_id="cluster", member_id=peer, store_id="new", store_format=2)
+        hello = hello_of(peer, store_id="new")
         cluster.members["A"].inbox.append((peer, RaftFrame(hello=hello)))
         reason = "it is not a member of this cluster, or was removed"
         assert cluster.step("A").refused[0].reason == reason

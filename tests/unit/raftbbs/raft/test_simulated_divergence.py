@@ -15,6 +15,7 @@ import pytest
 
 from diegod.raftbbs.core.cluster.agreement import Comparison
 from diegod.raftbbs.raft.engine import Engine
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.environment import Environment, ReadTransaction, WriteTransaction
 from diegod.raftbbs.store.identity import StoreIdentity
 from tests.sim.raft.faults import Faults
@@ -42,7 +43,7 @@ class Chain:
             transaction.put(self._table, index.to_bytes(8, "big"), digest)
 
     def cluster_format(self, transaction: ReadTransaction) -> int:
-        return 2
+        return CLUSTER_FORMAT
 
     def last_comparison(self, transaction: ReadTransaction) -> Comparison | None:
         index = self._index(transaction)

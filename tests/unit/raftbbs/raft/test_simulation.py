@@ -18,7 +18,7 @@ pytestmark = pytest.mark.long
 
 SECONDS = 15.0
 SEEDS_OF_3, SEEDS_OF_5, SEEDS_WITH_NARROW_BOUNDS = range(6), range(3), range(100, 106)
-STORMS = [range(first, first + 10) for first in range(200, 230, 10)]
+STORMS = [range(first, first + 10) for first in (200, 220, 230)]
 
 
 @pytest.fixture

@@ -187,7 +187,7 @@ def test_crash_during_snapshot_install_leaves_the_old_store_or_the_new_one(
             patch.setattr(snapshot.os, "replace", _die)
         elif point == "after the rename":
             stores.behind.durable = True
-            patch.setattr(snapshot, "flush_directories", _die)
+            patch.setattr(snapshot, "sync_directory", _die)
         elif point != "nowhere":
             patch.setattr(snapshot, point, _die)
         try:

@@ -1,7 +1,5 @@
 """A slow flush causes no election, but a leader whose disk stays slow is replaced."""
 
-from dataclasses import replace
-
 import pytest
 
 from diegod.internal.v1.raft_pb2 import Busy, RaftFrame
@@ -22,14 +20,14 @@ def cluster():
         yield cluster
 
 
-def stall(cluster, who, seconds, reports, cluster_format=5):
+def stall(cluster, who, seconds, reports):
     """Run only the other members. Return how long it took until the leader changed, if it did."""
     others = [each for each in cluster.ids if each not in who]
     term = cluster.leadership("A").term
     for number in range(1, round(seconds / CHECK_INTERVAL_S) + 1):
         cluster.now += CHECK_INTERVAL_S
         for each in who:
-            leadership = replace(cluster.leadership(each), cluster_format=cluster_format)
+            leadership = cluster.leadership(each)
             if frame := reports.setdefault(each, StallReports()).check(
                 leadership, number * CHECK_INTERVAL_S
             ):
@@ -55,12 +53,8 @@ def test_leader_is_replaced_when_a_disk_hangs(cluster, who):
     assert CREDIT_MAX_S < stall(cluster, who, 60, {}) < CREDIT_MAX_S + 2.5
 
 
-def test_no_busy_reports_are_sent_before_cluster_format_5(cluster):
-    assert stall(cluster, "A", 60, {}, cluster_format=4) < 2.5
-
-
 def test_busy_reports_stop_after_repeated_stalls_and_resume_after_a_pause(cluster):
-    reports, leadership = StallReports(), replace(cluster.leadership("A"), cluster_format=5)
+    reports, leadership = StallReports(), cluster.leadership("A")
 
     def reported(step_checks, pause_checks):
         ages = [0.0] * pause_checks + [n * CHECK_INTERVAL_S for n in range(step_checks)]
@@ -87,7 +81,7 @@ def test_busy_report_delays_an_election_only_if_the_current_leader_sent_it(
 def test_a_stall_is_reported_in_time_although_an_idle_member_is_checked_less_often(
     cluster, began_s
 ):
-    reports, leadership = StallReports(), replace(cluster.leadership("A"), cluster_format=5)
+    reports, leadership = StallReports(), cluster.leadership("A")
     now = step_s = 0.0
     assert reports.pause_s(step_s) == STALL_S
     while not reports.check(leadership, step_s):

@@ -16,7 +16,6 @@ from tests.unit.raftbbs.raft.bbs_members import (
     BbsMember,
     cancel_task_entry,
     desire_task_entry,
-    raise_format_entry,
 )
 from tests.unit.raftbbs.raft.lab import Lab, lab
 
@@ -30,11 +29,11 @@ def _compared_often(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 def cluster() -> Iterator[Lab]:
-    """A cluster led by A, with task t1 and a format in which state hashes are compared."""
+    """A cluster led by A, with task t1."""
     with lab(member_class=BbsMember) as cluster:
         cluster.elect("A", "BC")
         cluster.settle()
-        cluster.step("A", raise_format_entry(), desire_task_entry("t1"))
+        cluster.step("A", desire_task_entry("t1"))
         cluster.settle()
         yield cluster
 

@@ -59,10 +59,3 @@ def test_only_the_first_of_two_store_copies_with_equal_start_counts_may_connect(
     other.process = known.process + 1
     assert len(_send_hello(cluster, "A", "C", other)) == 1
     assert _send_hello(cluster, "A", "C", known) == []
-
-
-def test_hello_without_a_start_count_is_accepted(cluster: Lab) -> None:
-    uncounted = _hello(cluster, "C")
-    uncounted.ClearField("life")
-    uncounted.ClearField("process")
-    assert _send_hello(cluster, "A", "C", uncounted) == []

@@ -49,7 +49,6 @@ def _entries(lrps: int) -> Iterator[list[c.Command]]:
     """Yield the commands of each log entry. An empty list is an idle step for the election."""
     yield []
     yield []
-    yield [c.Command(by="bbs/m1", raise_format=c.RaiseFormat(cluster_format=2))]
     yield [c.Command(by="brain/b1", acquire_lock=c.AcquireLock(name=_LOCK))]  # revision 1: token
     yield [_register_cell(f"c{number}") for number in range(3)]  # up to revision 4
     yield [_domain("default"), _domain("other")]  # 6

@@ -82,6 +82,7 @@ KEYS = {
     "diegod.internal.v1.StoredRouter.node_id",
     "diegod.v1.Task.task_guid",
     "diegod.v1.DesiredLrp.process_guid",
+    "diegod.v1.DesiredLrp.domain",
     "diegod.v1.DesiredLrp.virtual_address",
     "diegod.v1.ActualLrp.process_guid",
     "diegod.v1.ActualLrp.instance_guid",

@@ -106,27 +106,3 @@ def test_identity_of_a_joining_member_keeps_its_learners_and_member_list_revisio
     environment, loaded = load(tmp_path / "store")
     environment.close()
     assert loaded == joiner
-
-
-def test_identity_of_an_initial_member_omits_fields_unknown_to_earlier_releases(
-    tmp_path: Path,
-) -> None:
-    """An earlier release can then start from this store, as from one that it created."""
-    create(tmp_path / "store", IDENTITY)
-    environment = Environment.open(tmp_path / "store")
-    meta = environment.table("meta")
-    with environment.begin_read() as transaction:
-        stored = transaction.get(meta, b"birth")
-    environment.close()
-    assert stored is not None
-    record = json.loads(stored)
-    assert sorted(record) == [
-        "cluster_id",
-        "cluster_name",
-        "epoch",
-        "member_id",
-        "store_format",
-        "store_id",
-        "voters",
-    ]
-    assert sorted(record["voters"][0]) == ["api_address", "id", "raft_address"]

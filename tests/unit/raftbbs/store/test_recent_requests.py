@@ -61,16 +61,6 @@ def test_retry_of_a_rejected_request_is_evaluated_again(board):
     assert not board.say("user/ann", "a", **remove).reason
 
 
-def test_request_digest_is_ignored_in_cluster_format_3(tmp_path):
-    hashes = set()
-    for digest in ("", "digest"):
-        board = ReplicaBoard.open(tmp_path / f"store-{digest}", cluster_format=3)
-        assert all(is_applied(board, each, digest.encode()) for each in "aba")
-        hashes.add(board.state().counters().state_hash)
-        board.environment.close()
-    assert len(hashes) == 1
-
-
 def test_a_restore_deletes_the_outcomes(board):
     assert is_applied(board, "a")
     identity = StoreIdentity("cluster", "prod", "m1", "s2", (Voter("m1", "", ""),), epoch=2)

@@ -13,12 +13,11 @@ from typing import Any
 
 import pytest
 
-from diegod.raftbbs.core.formats import FIRST_RELEASE
 from diegod.raftbbs.raft.engine import Engine
 from diegod.raftbbs.replica import Replica
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.environment import DATA_FILE, Environment
-from diegod.raftbbs.store.identity import read
+from diegod.raftbbs.store.identity import load, read
 from diegod.raftbbs.store.opening import open_verified
 from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.store.tables import Tables
@@ -61,13 +60,14 @@ def release(request: pytest.FixtureRequest) -> str:
 
 @pytest.fixture
 def environment(tmp_path: Path, release: str) -> Iterator[Environment]:
-    _unpack(release, tmp_path)
-    environment, _ = open_verified(tmp_path, member_id="bbs-1")
+    unpack(release, tmp_path)
+    environment, _ = load(tmp_path, member_id="bbs-1")
+    verify(environment)
     yield environment
     environment.close()
 
 
-def _unpack(release: str, directory: Path) -> None:
+def unpack(release: str, directory: Path) -> None:
     packed = (RELEASES / release / "data.mdb.gz").read_bytes()
     (directory / DATA_FILE).write_bytes(gzip.decompress(packed))
 
@@ -116,7 +116,8 @@ def test_member_resumes_with_the_log_and_term_of_an_earlier_releases_store(
 @pytest.mark.parametrize("release", sorted(KINDS)[1:])  # the store of format 2 has two members
 async def test_member_upgrades_the_store_and_retains_its_records(tmp_path, monkeypatch, release):
     monkeypatch.setattr(member, "MEMBER", "bbs-1")
-    _unpack(release, tmp_path)
+    unpack(release, tmp_path)
+    open_verified(tmp_path)[0].close()
     async with member.running(tmp_path) as bbs:
         environment = bbs.member.environment
         verify(environment)
@@ -130,4 +131,4 @@ async def test_member_upgrades_the_store_and_retains_its_records(tmp_path, monke
 
 
 def test_every_earlier_format_has_a_store() -> None:
-    assert set(KINDS) >= {f"format-{each}" for each in range(FIRST_RELEASE, CLUSTER_FORMAT)}
+    assert set(KINDS) >= {f"format-{each}" for each in range(2, CLUSTER_FORMAT)}

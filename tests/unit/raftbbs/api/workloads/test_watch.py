@@ -23,7 +23,8 @@ from diegod.raftbbs.api.cluster.service import ClusterService
 from diegod.raftbbs.api.workloads import watch as watches
 from diegod.raftbbs.api.workloads.watch import EventService
 from diegod.raftbbs.feed import Interest
-from diegod.raftbbs.store.state import StateView, write_counters
+from diegod.raftbbs.store.counters import write_counters
+from diegod.raftbbs.store.state import StateView
 from diegod.security.identity import Principal
 from diegod.v1.cluster_pb2 import GetStatusRequest
 from diegod.v1.definition_pb2 import EgressRule

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from diegod.internal.v1.command_pb2 import AddressLrp, RaiseFormat
+from diegod.internal.v1.command_pb2 import AddressLrp
 from diegod.models.network.services import block_addresses
 from diegod.raftbbs.store.verification import verify
 from diegod.v1.definition_pb2 import PortMapping
@@ -21,7 +21,6 @@ def board(tmp_path: Path) -> Iterator[ReplicaBoard]:
     board = ReplicaBoard.open(tmp_path).with_brain().with_cell("c1").with_cell("c2")
     yield board
     assert verify(board.environment)
-    board.environment.close()
 
 
 def test_an_lrp_keeps_its_address_until_it_is_removed(board: ReplicaBoard) -> None:
@@ -44,15 +43,10 @@ def test_an_lrp_keeps_its_address_until_it_is_removed(board: ReplicaBoard) -> No
     assert not board.state().is_address_taken(FIRST)
 
 
-@pytest.mark.parametrize(("cluster_format", "expected"), [(3, ""), (4, FIRST)])
-def test_an_lrp_without_ports_has_an_address_from_format_4(
-    tmp_path: Path, cluster_format: int, expected: str
-) -> None:
-    board = ReplicaBoard.open(tmp_path, cluster_format=cluster_format).with_brain()
+def test_an_lrp_without_ports_has_an_address(board: ReplicaBoard) -> None:
     web = Web(board)
     assert not web.desire(b"v1")
-    assert web.row().virtual_address == expected
-    board.environment.close()
+    assert web.row().virtual_address == FIRST
 
 
 def test_an_address_in_use_is_skipped(board: ReplicaBoard, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -69,18 +63,24 @@ def test_an_address_in_use_is_skipped(board: ReplicaBoard, monkeypatch: pytest.M
     assert found == ["240.0.0.0", "240.0.8.0", ""]
 
 
-def test_an_lrp_from_an_earlier_format_gets_an_address_on_the_next_apply(tmp_path: Path) -> None:
-    board = ReplicaBoard.open(tmp_path, cluster_format=2).with_brain()
+@pytest.fixture
+def without_address(board: ReplicaBoard, monkeypatch: pytest.MonkeyPatch) -> Web:
+    """Return an LRP that was created while all addresses were in use."""
     web = Web(board)
-    assert not web.desire(b"v1", ports=PORTS)
+    with monkeypatch.context() as patch:
+        patch.setattr("diegod.raftbbs.core.lrps.virtual_addresses.BLOCKS", 0)
+        assert not web.desire(b"v1", ports=PORTS)
     assert not web.row().virtual_address
-    board.say("bbs/m1", raise_format=RaiseFormat(cluster_format=3))
+    return web
+
+
+def test_an_lrp_without_an_address_gets_one_on_the_next_apply(without_address: Web) -> None:
+    web = without_address
     assert not web.desire(b"v1", ports=PORTS)
     assert (web.row().virtual_address, web.row().version) == (FIRST, 1)
     revision = web.row().provenance.revision
     assert not web.desire(b"v1", ports=PORTS)
     assert web.row().provenance.revision == revision
-    board.environment.close()
 
 
 def test_an_instance_stopped_by_a_second_evacuation_is_not_routable(board: ReplicaBoard) -> None:
@@ -94,14 +94,10 @@ def test_an_instance_stopped_by_a_second_evacuation_is_not_routable(board: Repli
     assert (first.stopping, first.routable) == (True, False)
 
 
-@pytest.mark.parametrize(("cluster_format", "ports"), [(3, PORTS), (4, [])])
-def test_the_bbs_assigns_an_address_to_an_lrp_from_an_earlier_format(
-    tmp_path: Path, cluster_format: int, ports: list[PortMapping]
+def test_the_bbs_assigns_an_address_to_an_lrp_without_one(
+    board: ReplicaBoard, without_address: Web
 ) -> None:
-    board = ReplicaBoard.open(tmp_path, cluster_format=cluster_format - 1).with_brain()
-    web = Web(board)
-    assert not web.desire(b"v1")
-    board.say("bbs/m1", raise_format=RaiseFormat(cluster_format=cluster_format))
+    web, ports = without_address, PORTS
     revision = web.row().definition_revision
 
     def address(revision: int) -> bool:
@@ -112,5 +108,3 @@ def test_the_bbs_assigns_an_address_to_an_lrp_from_an_earlier_format(
     assert address(revision)
     assert (web.row().virtual_address, list(web.row().ports)) == (FIRST, ports)
     assert not address(revision)
-    assert verify(board.environment)
-    board.environment.close()
