@@ -1,20 +1,20 @@
 """A cluster that an earlier release created, in the middle of an upgrade.
 
-Both versions run as real processes. The wheel of each release is in tests/releases.
+Both versions run as real processes. The earlier one is unpacked from its commit.
 """
 
 import asyncio
-import zipfile
-from collections.abc import Iterator, Mapping
+import shutil
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from diegod.client.tasks import task_definition
 from tests.cluster.roles import Processes, Site, new_site, write_settings
-from tests.cluster.terminal import new_terminal
+from tests.cluster.terminal import Done, new_terminal
+from tests.packages.releases import unpack_source
 
-RELEASES = Path(__file__).parents[1] / "releases"
 OLD, *NEW = MEMBERS = ("bbs-1", "bbs-2", "bbs-3")
 LEAD_TRIES = 20
 
@@ -56,10 +56,28 @@ class Mixed:
             await self.write(1)
         raise AssertionError(f"{id_} was not elected {LEAD_TRIES} times in a row")
 
-    def upgrade(self, id_: str) -> None:
+    def upgrade(self, id_: str, release: Path | None = None) -> None:
+        """Restart a node with the unpacked release, or with the current version."""
         assert self.processes.stop(id_) == 0
-        del self.processes.releases[id_]
+        self.processes.releases.pop(id_, None)
+        if release is not None:
+            self.processes.releases[id_] = release
         self.processes.start(id_)
+
+    def join(self, id_: str, *options: str) -> Done:
+        """Run `bbs join` of the current version."""
+        address, config = self.site.nodes[OLD].address, self.site.nodes[id_].config
+        return self.site.terminal.run("bbs", "join", address, "--config", str(config), *options)
+
+    async def await_voters(self, count: int) -> None:
+        async with asyncio.timeout(60), self.site.client(self.site.nodes[OLD].address) as client:
+            while sum(not each.learner for each in (await client.bbs_status()).members) < count:
+                await asyncio.sleep(0.1)
+
+    async def await_format(self, cluster_format: int, *members: str) -> None:
+        async with asyncio.timeout(30):
+            while {await self.cluster_format(id_) for id_ in members} != {cluster_format}:
+                await asyncio.sleep(0.1)
 
     async def leader(self) -> str:
         async with asyncio.timeout(20), self.site.client() as client:
@@ -77,35 +95,45 @@ class Mixed:
         return [line for line in lines if "link.refused" in line]
 
 
-def unpack_release(cluster_format: int, directory: Path) -> None:
-    """Unpack the wheels of that release and of its plugins, for use in PYTHONPATH."""
-    for wheel in (RELEASES / f"format-{cluster_format}").rglob("*.whl"):
-        with zipfile.ZipFile(wheel) as files:
-            files.extractall(directory)
+def unpack_release(commit: str, directory: Path) -> None:
+    """Unpack a release with its plugins, for use in PYTHONPATH."""
+    source = directory / "source"
+    source.mkdir(parents=True)
+    unpack_source(commit, source)
+    for package in (source / "diegod", *source.glob("plugins/*/diegod_*")):
+        package.rename(directory / package.name)
+    shutil.rmtree(source)
 
 
 @contextmanager
 def founded_by(
-    cluster_format: int, folder: Path, others: Mapping[str, str] | None = None
+    commit: str,
+    folder: Path,
+    others: Mapping[str, str] | None = None,
+    members: Sequence[str] = MEMBERS,
+    **settings: Mapping[str, object],
 ) -> Iterator[Mixed]:
-    """Start three members of that release.
+    """Start the members of that release.
 
     `others` maps the ids of additional nodes to their roles. Those nodes are not started.
+    `settings` has additional settings for each role.
     """
     release, home = folder / "release", folder / "home"
-    unpack_release(cluster_format, release)
+    unpack_release(commit, release)
     site = new_site(new_terminal(home).with_environ(PYTHONPATH=str(release)))
-    for id_, role in {**dict.fromkeys(MEMBERS, "bbs"), **(others or {})}.items():
+    for id_, role in {**dict.fromkeys(members, "bbs"), **(others or {})}.items():
         site.add(role, id_)
     site.issue("user", "alice", site.folder / "alice")
     for node in site.nodes.values():
-        write_settings(node, site.settings(node))
+        sections = site.settings(node)
+        sections[node.role] |= settings.get(node.role, {})
+        write_settings(node, sections)
     site.init_stores()
     current = Site(new_terminal(home), site.cluster, site.nodes)
     made = Mixed(current, Processes(current), release)
     made.processes.releases = dict.fromkeys(site.nodes, release)
     try:
-        made.processes.start(*MEMBERS)
+        made.processes.start(*members)
         yield made
     finally:
         made.processes.end()

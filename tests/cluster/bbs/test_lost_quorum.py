@@ -11,7 +11,6 @@ from diegod.client import Client
 from diegod.client.tasks import task_definition
 from diegod.models.cluster.epochs import EPOCH_REVISIONS
 from diegod.models.errors import DomainError
-from diegod.process.statuses import REPLACED
 from diegod.v1.record_pb2 import Task
 from tests.cluster.roles import Processes, Site, new_site
 from tests.cluster.terminal import Terminal, new_terminal
@@ -28,26 +27,15 @@ class Hosts:
         self._site = site
         self._processes = processes
         self._user = user
-        self.running: set[str] = set()
 
     def start(self, *ids: str) -> None:
         self._processes.start(*ids)
-        self.running.update(ids)
 
     def kill(self, *ids: str) -> None:
         self._processes.kill(*ids)
-        self.running.difference_update(ids)
-
-    def start_again(self) -> None:
-        """Restart members that exited after a state transfer, as Restart=always would."""
-        for id_ in sorted(self.running):
-            if self._processes.has_ended(id_):
-                assert self._processes.ended(id_) == REPLACED
-                self._processes.start(id_)
 
     def stop(self, id_: str) -> None:
         self._processes.stop(id_)
-        self.running.discard(id_)
 
     def run(self, id_: str, *arguments: str) -> str:
         shell = Terminal(self._user.home, {"DIEGOD_CONFIG": str(self._site.nodes[id_].config)})
@@ -80,11 +68,10 @@ async def written(client: Client, guid: str) -> Task:
                 await asyncio.sleep(0.2)
 
 
-async def three_voters(client: Client, hosts: Hosts) -> None:
+async def three_voters(client: Client) -> None:
     """Wait for three voters. Learners are promoted automatically once they have caught up."""
     async with asyncio.timeout(30):
         while True:
-            hosts.start_again()
             try:
                 members = list((await client.bbs_status()).members)
             except DomainError:
@@ -129,7 +116,7 @@ async def test_the_survivor_recovers_and_two_members_rejoin(site: tuple[Site, Pr
         hosts.run(id_, "bbs", "join", site[0].nodes["bbs-1"].address, "--replace")
         hosts.start(id_)
     async with site[0].client() as client:
-        await three_voters(client, hosts)
+        await three_voters(client)
         await written(client, "with-three")
     hosts.kill("bbs-1")  # the two new members have all data, and keep serving
     others = [site[0].nodes[id_].address for id_ in lost]

@@ -1,32 +1,33 @@
-"""Upgrades a cluster that the first release created, with old and current members mixed.
+"""Upgrades clusters that earlier releases created, with old and current members mixed."""
 
-One member keeps the old release while the others are upgraded. Each member is the leader once, and
-each is killed and restarted. Then the last member is upgraded, and any remaining node of the old
-release is rejected.
-"""
-
-import asyncio
-import shutil
-from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 
-from diegod.raftbbs.core.formats import FIRST_RELEASE
+from diegod.client import Client
+from diegod.models.cluster.oldest_release import OLDEST_FORMAT
+from diegod.process.statuses import FAILED, PERMANENT_FAILURE
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
-from tests.cluster.mixed import MEMBERS, NEW, OLD, Mixed, founded_by
-from tests.cluster.waiting import until
+from diegod.raftbbs.store.environment import STORE_DIRECTORY
+from diegod.raftbbs.store.identity import load
+from diegod.v1.definition_pb2 import LrpDefinition
+from tests.cluster.mixed import MEMBERS, NEW, OLD, Mixed, founded_by, unpack_release
+from tests.cluster.roles import write_settings
+from tests.packages.releases import FORMAT_3_COMMIT, PREVIOUS_RELEASE
+from tests.unit.raftbbs.store.test_migration import lines_of
 
 pytestmark = pytest.mark.long
 
 
-@pytest.fixture(scope="module")
-def mixed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mixed]:
-    with founded_by(FIRST_RELEASE, tmp_path_factory.mktemp("releases")) as made:
+@pytest.fixture
+def mixed(tmp_path):
+    with founded_by(PREVIOUS_RELEASE, tmp_path) as made:
         yield made
 
 
-@pytest.mark.ci
-async def test_a_cluster_can_be_upgraded_from_the_first_release(mixed: Mixed) -> None:
+async def test_each_release_leads_and_survives_a_kill_during_an_upgrade(mixed: Mixed) -> None:
+    """After the last member's upgrade, the previous release rejects its store."""
+    await mixed.await_format(OLDEST_FORMAT, *MEMBERS)
     await mixed.write()
     for id_ in NEW:
         mixed.upgrade(id_)
@@ -42,32 +43,66 @@ async def test_a_cluster_can_be_upgraded_from_the_first_release(mixed: Mixed) ->
         mixed.processes.start(follower)
         await mixed.write()
         await mixed.check(*MEMBERS)
-    assert [await mixed.cluster_format(id_) for id_ in NEW] == [FIRST_RELEASE, FIRST_RELEASE]
+    assert [await mixed.cluster_format(id_) for id_ in NEW] == [OLDEST_FORMAT, OLDEST_FORMAT]
     assert [mixed.refusals(id_) for id_ in MEMBERS] == [[], [], []]
 
-    assert mixed.processes.stop(OLD) == 0
-    node = mixed.site.nodes[OLD]
-    shutil.copytree(node.data, node.folder / "kept")
-    del mixed.processes.releases[OLD]
-    mixed.processes.start(OLD)
-    async with asyncio.timeout(20):
-        while {await mixed.cluster_format(id_) for id_ in MEMBERS} != {CLUSTER_FORMAT}:
-            await asyncio.sleep(0.1)
+    mixed.upgrade(OLD)
+    await mixed.await_format(CLUSTER_FORMAT, *MEMBERS)
     await mixed.write()
     await mixed.check(*MEMBERS)
 
-    assert mixed.processes.stop(OLD) == 0
-    shutil.rmtree(node.data)
-    shutil.copytree(node.folder / "kept", node.data)
-    mixed.processes.releases[OLD] = mixed.release
-    mixed.processes.start(OLD)
-    refusals = until("the refusal", lambda: mixed.refusals(NEW[0]))
+    with pytest.raises(AssertionError, match=f"has cluster format {CLUSTER_FORMAT}, but"):
+        mixed.upgrade(OLD, mixed.release)
     await mixed.write()
     await mixed.check(*NEW)
-    assert mixed.refusals(NEW[0]) == refusals
-    [line] = refusals
-    expected = f"formats up to {FIRST_RELEASE}, but the cluster uses format {CLUSTER_FORMAT}"
-    assert expected in line
-    async with mixed.site.client(mixed.site.nodes[NEW[0]].address) as client:
-        alarms = (await client.bbs_status()).alarms
-    assert [alarm.partition(":")[0] for alarm in alarms] == [f"{OLD} is rejected"]
+
+
+async def _desire_what_only_format_3_accepts(mixed):
+    """Give two domains the same host name. The current rules reject the second LRP."""
+    async with mixed.site.client() as admin:
+        for team in ("shop", "blog"):
+            await admin.users.set(team, "operator", [team])
+    for team, path in (("shop", "/"), ("blog", "/login")):
+        lrp = LrpDefinition(process_guid=team, domain=team, rootfs="preloaded:busybox")
+        lrp.action.run.path = "true"
+        lrp.ports.add(container_port=80)
+        lrp.routes.http.add(hostname="shop.test", path=path)
+        mixed.site.issue("user", team, mixed.site.folder / team)
+        async with Client(mixed.site.endpoints(), mixed.site.folder / team) as operator:
+            await operator.lrps.desire(lrp)
+
+
+@pytest.mark.ci
+async def test_a_member_joins_a_log_with_entries_of_format_3_and_has_the_same_rows(tmp_path):
+    unpack_release(PREVIOUS_RELEASE, previous := tmp_path / "previous")
+    with founded_by(FORMAT_3_COMMIT, tmp_path, members=[OLD]) as mixed:
+        await mixed.await_format(3, OLD)
+        await _desire_what_only_format_3_accepts(mixed)
+        await mixed.write()
+        new = mixed.site.add("bbs", NEW[0])
+        write_settings(new, mixed.site.settings(new))
+        too_old = mixed.join(new.id)
+        assert (too_old.status, "install diegod 0.6" in too_old.err) == (PERMANENT_FAILURE, True)
+
+        mixed.upgrade(OLD, previous)
+        await mixed.await_format(OLDEST_FORMAT, OLD)
+        too_early = mixed.join(new.id)
+        assert (too_early.status, "diegod upgrade run" in too_early.err) == (FAILED, True)
+
+        mixed.upgrade(OLD)
+        mixed.join(new.id).succeeded()
+        mixed.processes.start(new.id)
+        await mixed.await_voters(2)
+        await mixed.write()
+        await mixed.check(OLD, new.id)
+        async with mixed.site.client(mixed.site.nodes[OLD].address) as client:
+            assert (await client.bbs_status()).log_first_index == 1
+        mixed.processes.kill(OLD, new.id)
+
+    rows = []
+    for id_ in (OLD, new.id):
+        with closing(load(mixed.site.nodes[id_].data / STORE_DIRECTORY)[0]) as store:
+            rows.append(lines_of(store))
+    assert rows[0] == rows[1]
+    lrps = [line["row"]["process_guid"] for line in rows[1] if line["kind"] == "lrp"]
+    assert lrps == ["shop", "blog"]
