@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, TypeVar
 from diegod.contracts import INTERFACE_MINOR, INTERFACE_VERSION
 from diegod.contracts.backend import BackendError
 from diegod.plugins.installation import SEPARATE_BACKENDS, backend_fix
-from diegod.plugins.renamed_methods import RENAMED, checked_factory, renaming_problem
+from diegod.plugins.renamed_methods import checked_factory, renaming_problem
 from diegod.plugins.types import (
     BackendPlugin,
     BuilderPlugin,
@@ -158,9 +158,10 @@ def judged(record: object, source: PluginSource, platform: str) -> PluginEntry:
         return PluginEntry("plugin", source.distribution, source, PluginState.BROKEN, reason)
     assert isinstance(record, PluginRecord)
     state, reason = _state(record, platform)
-    if isinstance(record, BackendPlugin | RoutePlugin) and not source.built_in:
-        error = BackendError if isinstance(record, BackendPlugin) else ValueError
-        record = replace(record, factory=checked_factory(record.factory, RENAMED[kind], error))
+    if isinstance(record, BackendPlugin) and not source.built_in:
+        record = replace(record, factory=checked_factory(record.factory, kind, BackendError))
+    elif isinstance(record, RoutePlugin) and not source.built_in:
+        record = replace(record, factory=checked_factory(record.factory, kind, ValueError))
     kept = record if state in (PluginState.READY, PluginState.UNAVAILABLE) else None
     return PluginEntry(kind, str(record.name), source, state, reason, kept)
 
@@ -180,7 +181,7 @@ def _state(record: PluginRecord, platform: str) -> tuple[PluginState, str]:
             " version"
         )
     # If the factory is a function, only its result can be checked.
-    if problem := renaming_problem(record.factory, RENAMED.get(KINDS[type(record)], {})):
+    if problem := renaming_problem(record.factory, KINDS[type(record)]):
         return PluginState.REFUSED, problem
     if isinstance(record, BackendPlugin) and record.unavailable:
         return PluginState.UNAVAILABLE, record.unavailable

@@ -9,7 +9,7 @@ from functools import wraps
 from typing import Any
 
 #: The current name of each renamed method, by the kind of plugin.
-RENAMED: Mapping[str, Mapping[str, str]] = {
+_RENAMED: Mapping[str, Mapping[str, str]] = {
     "backend": {
         "guard": "repair_host",
         "lead_datagrams": "set_udp_forwarding",
@@ -20,8 +20,9 @@ RENAMED: Mapping[str, Mapping[str, str]] = {
 }
 
 
-def renaming_problem(plugin: object, renamed: Mapping[str, str]) -> str:
+def renaming_problem(plugin: object, kind: str) -> str:
     """Return which methods this class or instance must rename, or ""."""
+    renamed = _RENAMED.get(kind, {})
     found = [f"{old} to {new}" for old, new in renamed.items() if _has_only(plugin, old, new)]
     return f"diegod does not call former method names: rename {', '.join(found)}" if found else ""
 
@@ -39,14 +40,14 @@ def _has_only(plugin: object, former: str, current: str) -> bool:
 
 
 def checked_factory(
-    factory: Callable[..., Any], renamed: Mapping[str, str], error: Callable[[str], Exception]
+    factory: Callable[..., Any], kind: str, error: Callable[[str], Exception]
 ) -> Callable[..., Any]:
     """Return a factory that raises `error` instead of returning a plugin with a former name."""
 
     @wraps(factory, updated=())
     def create(*arguments: Any, **keywords: Any) -> Any:
         plugin = factory(*arguments, **keywords)
-        if problem := renaming_problem(plugin, renamed):
+        if problem := renaming_problem(plugin, kind):
             raise error(f"{type(plugin).__name__} is rejected, because {problem}")
         return plugin
 
