@@ -65,7 +65,7 @@ async def poll_endpoints(
             if reply.endpoints != written and directory.is_dir():
                 write_over(directory / _FILE, "\n".join(reply.endpoints).encode(), PUBLIC)
                 written = list(reply.endpoints)
-        except DomainError as error:  # members of an earlier release do not have this method
+        except DomainError as error:
             if error.reason is Reason.MACHINE_REMOVED:
                 raise StartError(f"{error.message}.", PERMANENT_FAILURE) from None
             _log.debug("endpoints.unknown", why=error.message)

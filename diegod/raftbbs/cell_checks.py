@@ -67,15 +67,14 @@ class CellChecks:
     def _cells(self) -> dict[str, Cell]:
         """Return the present cells to check.
 
-        Return none without a leader, because leases do not expire then. Skip cells of release 0.2,
-        which have no `machine_id`.
+        Return none without a leader, because leases do not expire then.
         """
         if not self._handle.member.leadership.leader_id:
             return {}
         with self._handle.state() as state:
             if self._changes.may_have_changed(state):
                 present = (each for each in state.scan(Cell) if each.state == Cell.PRESENT)
-                self._present = {each.cell_id: each for each in present if each.machine_id}
+                self._present = {each.cell_id: each for each in present}
         return self._present
 
     async def _check_cell(self, cell: Cell) -> Alarm | None:

@@ -1,6 +1,7 @@
-"""The databases of release 0.5 through an upgrade. The tests share them, and run in this order.
+"""The databases of release 0.5 through two upgrades. The tests share them, and run in this order.
 
-The upgrade installs the package, so `DIEGOD_TEST_WORK_TREE` changes only the new client.
+Afterwards, `db.old` is the client of 0.6. The upgrade installs the package, so
+`DIEGOD_TEST_WORK_TREE` changes only the new client.
 """
 
 import re
@@ -33,7 +34,7 @@ from tests.packages.databases_of_0_5 import (
 )
 from tests.packages.machines.installed import layers_with
 from tests.packages.pages import follow
-from tests.packages.releases import FORMAT_6_COMMIT, package_of
+from tests.packages.releases import FORMAT_6_COMMIT, PREVIOUS_RELEASE, package_of
 from tests.packages.test_rebuild import PAGE as BACKUP_PAGE
 from tests.stress.failover.cluster import MACHINES
 from tests.stress.failover.history import longest_pause_s, wrongly_restored
@@ -41,7 +42,8 @@ from tests.stress.postgres.database import REPOSITORY
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
-OLD_VERSION, OLD_TOOLS_VERSION = "0.5.0.dev0", 1
+OLD_VERSION, OLD_TOOLS_VERSION = "0.6.0.dev0", 5
+FIRST_TOOLS_VERSION = 1
 UNFINISHED, OUTDATED = "database_unfinished", "database_outdated"
 SERVERS = (VALKEY, SINGLE, BOUND, REPLICATED)
 #: The engine, state, memory and unfinished operation of each database that 0.5 has left.
@@ -73,7 +75,7 @@ def db(module_site, layers, tmp_path_factory):
 
 
 @pytest.fixture(scope="module", autouse=True)
-def before(db, package):
+def before(db, package, tmp_path_factory):
     """Interrupt a restore, save a backup, and upgrade the cluster. Return its earlier state."""
     moment = db.moment_between_writes()
     restore = f"db restore {SINGLE} --to {time_text(moment)} --as {INCOMPLETE}"
@@ -82,9 +84,14 @@ def before(db, package):
     members.wait_until_healthy(db.old.host)
     db.old.run("bbs snapshot save /mnt/shared/prod.backup")
     db.site.hosts["m1"].run("cp /etc/diegod/keys/first.key /mnt/shared")
-    assert (db.visit(), runner_version(db)) == (1, OLD_VERSION)
+    assert (db.visit(), runner_version(db)) == (1, "0.5.0.dev0")
     earlier = BeforeUpgrade(moment, containers(db.old))
 
+    previous = package_of(PREVIOUS_RELEASE, tmp_path_factory.mktemp("previous"))
+    shutil.copy(previous, db.old.host.path("/root/previous.deb"))
+    db.old.shell("apt-get install -y ./previous.deb")
+    db.old.run("upgrade run previous.deb --stable-for 5s")
+    members.wait_until_healthy(db.old.host)
     shutil.copy(package, db.new.host.path("/root"))
     print(db.new.run("upgrade run diegod_*.deb --stable-for 5s").stderr)
     wait_for_format(db.new)
@@ -195,7 +202,7 @@ def test_the_removed_database_starts_with_its_memory_and_data(db):
     db.new.run(f"db rm {REMOVED} --delete-data")
 
 
-def test_the_client_of_0_5_creates_binds_restores_and_removes_a_database(db):
+def test_the_client_of_0_6_creates_binds_restores_and_removes_a_database(db):
     def as_app(script):
         connect = 'import os, psycopg; db = psycopg.connect(os.environ["NOTES_URL"])'
         program = f'{connect}; print(*db.execute("{script}").fetchone())'
@@ -227,7 +234,7 @@ def test_the_client_of_0_5_creates_binds_restores_and_removes_a_database(db):
     assert not {"default/notes", "default/copy"} & db.new.warnings(UNFINISHED).keys()
 
 
-def test_the_runner_of_0_5_creates_and_binds_a_previews_database_until_its_removal(db):
+def test_the_runner_of_0_6_creates_and_binds_a_previews_database_until_its_removal(db):
     old, domain = db.old, f"{APP}-previews"
     preview = preview_name(domain, "feature/a")
     old.run("lrp rm git_poller")  # the upgrade has rebuilt its image
@@ -250,7 +257,7 @@ def test_the_runner_of_0_5_creates_and_binds_a_previews_database_until_its_remov
     assert runner_version(db) == OLD_VERSION
 
 
-def test_the_client_of_0_5_cannot_install_its_older_tools(db):
+def test_the_client_of_0_6_cannot_install_its_older_tools(db):
     def state():
         shown = db.new.record(f"db show {BOUND}")
         trial = db.new.run(f"task schedule show trial_db_{BOUND}_default -o json").stdout
@@ -278,7 +285,7 @@ def test_the_client_of_0_5_cannot_install_its_older_tools(db):
 
 def test_an_interrupted_conversion_is_finished_with_the_users_file(db):
     new = db.new
-    assert new.databases()[SINGLE]["tools_version"] == OLD_TOOLS_VERSION
+    assert new.databases()[SINGLE]["tools_version"] == FIRST_TOOLS_VERSION
     is_member = f"diegod lrp show {SINGLE} -o json | grep -qF '\"{DATABASE_MEMBER_TAG}\"'"
     new.kill_when(f"db update {SINGLE} --replicas 3 {REPOSITORY}", is_member)
     assert new.record(f"lrp show {SINGLE}")["desired_lrp"]["instances"] == 1

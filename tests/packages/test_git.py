@@ -17,7 +17,7 @@ from tests.packages.machines.rented_servers import DEBIAN_13, boot_rented, packa
 from tests.packages.machines.site import GATEWAY
 from tests.packages.members import wait_for_output
 from tests.packages.pages import follow, steps
-from tests.packages.releases import FORMAT_5_COMMIT, package_of, with_version
+from tests.packages.releases import PREVIOUS_RELEASE, package_of, with_version
 from tests.packages.services import app_sources
 from tests.packages.services.outside_servers import name_server
 from tests.packages.test_rebuild import PAGE, start_sftp_server
@@ -121,7 +121,7 @@ def test_deployments_continue_with_an_old_cell_an_upgrade_and_a_new_host_key(
 ):
     (m1,), developer = site.cluster(1), site.boot("developer", 31)
     forge = start_forge(site, developer)
-    old = package_of(FORMAT_5_COMMIT, tmp_path_factory.mktemp("source"))
+    old = package_of(PREVIOUS_RELEASE, tmp_path_factory.mktemp("source"))
     site.layers = layers_with(old, tmp_path_factory.mktemp("old"))
     m2, settings = site.boot("m2", 2), app_sources.start_registry(stack, site, tmp_path)
     join(m1, m2, "cell")
@@ -135,7 +135,6 @@ def test_deployments_continue_with_an_old_cell_an_upgrade_and_a_new_host_key(
     add_deploy_key(m1, forge)
     m1.run("diegod app connect shop", timeout_s=400)
     previews = "diegod app previews shop --branch 'feature/*' --route '*.example.com' --yes"
-    assert re.search("m2.*has no confined domains", m1.run(previews, check=False).stderr)
 
     site.allow_ssh(m1, m2)
     shutil.copy(with_version(package, NEXT, tmp_path), m1.path("/root"))

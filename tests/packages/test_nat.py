@@ -1,15 +1,12 @@
 """Servers behind 1:1 NAT, which a laptop manages from outside, without a flag about addresses."""
 
 import json
-import shutil
 
 import pytest
 
 from tests.cluster.waiting import until
 from tests.packages.machines.cloud import Cloud
-from tests.packages.machines.installed import layers_with
 from tests.packages.pages import follow
-from tests.packages.releases import FORMAT_5_COMMIT, package_of
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
@@ -144,31 +141,3 @@ def test_a_server_works_after_its_public_address_changes(site, cloud):
     laptop.run("sed -i 's/^203.0.113.7,/203.0.113.77,/' .ssh/known_hosts")
     follow(site, "docs/howto/nat.md", "## When a public address changes", on="laptop")
     laptop.run("diegod task run true; diegod upgrade run")
-
-
-def test_a_cluster_of_release_0_4_is_upgraded_and_repaired(site, package, tmp_path_factory):
-    cloud = Cloud(site)
-    old = package_of(FORMAT_5_COMMIT, tmp_path_factory.mktemp("source"))
-    site.layers = layers_with(old, tmp_path_factory.mktemp("old"))
-    laptop, (m1, m2) = cloud.laptop, [site.boot(f"m{n}", n, ipv6=False) for n in (1, 2)]
-    for server in (m1, m2):
-        cloud.publish(server, f"203.0.113.{6 + server.number}")
-        cloud.allow(server, m1)
-    m1.run("diegod init prod --host 203.0.113.7 --role bbs --role cell --role router")
-    laptop.run(f"{INIT}; {WEB}")
-    token = m1.run("diegod token create --role bbs --role cell --role router").stdout
-    m2.run("diegod join 203.0.113.7:8889 --token-file -", input=token)
-    until("m2 leads", lambda: not m1.run("diegod bbs transfer m2", check=False).returncode, 60)
-    assert laptop.run("diegod task run echo written").stdout == "written\n"
-    assert "bbs remove" not in laptop.run("diegod upgrade check").stdout
-    cause = "m1 is recorded at 203.0.113.7, outside its NAT"
-    until("status names the cause", lambda: cause in laptop.run("diegod status").stdout, 60)
-    assert "still work" not in laptop.run("diegod status").stdout
-
-    shutil.copy(package, laptop.path("/root/new.deb"))
-    hosts = "--user admin --host m2=203.0.113.8 --ignore vxlan_blocked"
-    print(laptop.run(f"diegod upgrade run new.deb --stable-for 5s {hosts}", timeout_s=900).stderr)
-    follow(site, "docs/howto/upgrade.md", "### Servers behind NAT", on="laptop")
-    assert addresses(laptop) == ["10.0.0.1:8889", "10.0.0.2:8889"]
-    check_paths(laptop)
-    check_client(laptop, "DIEGOD_CONTEXT=prod DIEGOD_ADDR=203.0.113.8:8889 diegod")

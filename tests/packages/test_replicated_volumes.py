@@ -6,12 +6,12 @@ import shutil
 import pytest
 
 from tests.cluster.waiting import until
-from tests.compose.test_volumes import nested_service, root_file_system
+from tests.compose.test_volumes import root_file_system
 from tests.images.packing import pack, run
 from tests.packages.machines.installed import layers_with
 from tests.packages.members import wait_for_output, wait_until_healthy
 from tests.packages.pages import follow
-from tests.packages.releases import FORMAT_5_COMMIT, package_of, with_version
+from tests.packages.releases import FORMAT_5_COMMIT, PREVIOUS_RELEASE, package_of, with_version
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 WRITER = "echo start >>/d/log; trap 'echo stop >>/d/log; exit' TERM; while :; do sleep 0.1; done"
@@ -70,24 +70,20 @@ def test_an_upgrade_warns_about_data_in_an_image_volume_below_a_volume(
         m1.run(f"diegod lrp run {name} --image nested:1 -v {mount} -- sleep 9999")
     wait_for_output(m1, "diegod volume show moved", ": current")
     wait_until_healthy(m1)
+    shutil.copy(package_of(PREVIOUS_RELEASE, tmp_path_factory.mktemp("0.6")), m1.path("/root"))
     shutil.copy(package, m1.path("/root"))
-    m1.run("dpkg-deb -x diegod_*.deb new; cat >compose.yaml", input=nested_service("'data:/srv'"))
-    assert "earlier release" in m1.run("new/opt/diegod/bin/python3 -m diegod compose up -d").stderr
+    m1.run("diegod upgrade run diegod-*.deb --stable-for 3s --ignore unsaved_data", timeout_s=900)
+    wait_until_healthy(m1)
 
-    upgrade = "diegod upgrade run diegod_*.deb --stable-for 3s"
-    stopped = m1.run(upgrade, check=False)
-    assert stopped.returncode == 1
-    assert "LRP plain stores /srv/db" in stopped.stderr
-    assert stopped.stderr.count("[unsaved_data]") == 1
-    m1.run(f"{upgrade} --ignore unsaved_data", timeout_s=900)
-
+    # The container of 0.4 outlives both upgrades.
+    upgraded = m1.run("diegod upgrade run diegod_*.deb --stable-for 3s", timeout_s=900)
+    assert "LRP plain stores /srv/db" in upgraded.stdout + upgraded.stderr
     wait_for_output(m1, "diegod status", "LRP plain stores /srv/db")
     assert "deletes that data" in m1.run("diegod lrp restart plain").stderr
     for name in ("moved", "plain"):
         m1.run(f"diegod exec {name} -- sh -c 'echo 42 >/srv/db/table'; diegod lrp restart {name}")
         assert m1.run(f"diegod exec {name} -- cat /srv/db/table").stdout == "42\n"
     until("no warning", lambda: "/srv/db" not in m1.run("diegod status").stdout, 30)
-    assert "db is up to date" in m1.run("diegod compose up -d").stderr
 
 
 def test_a_primary_resumes_after_the_loss_of_the_other_machine(site):

@@ -21,7 +21,6 @@ from tests.packages.machines.installed import layers_with
 from tests.packages.members import wait_for_output
 from tests.packages.pages import follow
 from tests.packages.releases import (
-    FORMAT_3_COMMIT,
     FORMAT_6_COMMIT,
     FORMAT_7_COMMIT,
     PREVIOUS_RELEASE,
@@ -52,7 +51,7 @@ ENGINES = {"postgres": _SQL, "mariadb": _SQL, "valkey": ("set note retained\n", 
 
 @pytest.fixture(scope="module")
 def old_layers(tmp_path_factory):
-    old = package_of(FORMAT_3_COMMIT, tmp_path_factory.mktemp("source"))
+    old = package_of(PREVIOUS_RELEASE, tmp_path_factory.mktemp("source"))
     return layers_with(old, tmp_path_factory.mktemp("old"))
 
 
@@ -111,13 +110,15 @@ def upgrade_under_load(site, section, router, package):
     assert result["answered"]
     assert result["lost"] == []
     assert set(outcomes) == {"ran"}
+    assert [each["connected"] for each in status["bbs"]["members"]] == [True] * len(members)
+    for host in members:
+        assert "bbs.quarantined" not in host.run("journalctl -o cat -u diegod-control").stdout
     return printed
 
 
 @pytest.mark.ci
-def test_an_upgrade_from_the_previous_release_loses_no_request(site, package, tmp_path_factory):
-    previous = package_of(PREVIOUS_RELEASE, tmp_path_factory.mktemp("source"))
-    site.layers = layers_with(previous, tmp_path_factory.mktemp("previous"))
+def test_an_upgrade_from_the_previous_release_loses_no_request(site, package, old_layers):
+    site.layers = old_layers
     m1, m2, _ = site.cluster(3)
     join(m1, m2, "router")
     m1.run("diegod config set cell.router true")
@@ -157,7 +158,7 @@ def check_domains_after_the_upgrade(host):
     until("shop is closed", lambda: not reaches(names[0]), 30)
 
 
-def test_an_upgrade_names_a_valkey_server_of_0_5_until_it_is_repaired(site, package, tmp_path):
+def test_one_machine_of_0_5_is_migrated_and_its_valkey_server_is_repaired(site, package, tmp_path):
     def enqueue(job):
         m1.run("diegod db shell jobs", input=f"multi\nrpush queue {job}\nexec\n")
 
@@ -175,7 +176,11 @@ def test_an_upgrade_names_a_valkey_server_of_0_5_until_it_is_repaired(site, pack
         enqueue("first")
         wait_for_health(m1)
 
-        assert repair in m1.run(f"{RUN} --stable-for 5s", timeout_s=600).stderr
+        refused = m1.run(f"{RUN} --stable-for 5s", check=False)
+        assert (refused.returncode, versions(m1)) == (1, ["0.5.0.dev0"]), refused.stderr
+        assert "diegod 0.6" in refused.stdout + refused.stderr
+        m1.run("apt-get install -y ./diegod_*.deb", timeout_s=600)
+        wait_for_health(m1)
         assert repair in m1.run("diegod status --check").stdout
         enqueue("second")
         m1.run(repair, timeout_s=600)
@@ -221,15 +226,6 @@ def test_a_database_of_each_engine_survives_an_upgrade_from_0_6(site, package, t
             m1.run(f"diegod db update {engine}", timeout_s=600)
     assert contents() == rows
     wait_for_health(m1)
-
-
-def test_an_upgrade_from_format_3_under_load_loses_no_request(site, old_layers, package):
-    site.layers = old_layers
-    m1, _, _ = site.cluster(3)
-    r1 = site.boot("r1", 9)
-    join(m1, r1, "router")
-    printed = upgrade_under_load(site, "## Upgrade from 0.2 (format 3)", r1, package)
-    assert printed[2].endswith(f"upgraded to {__version__}: m2, m3, m1, r1\n")
 
 
 def test_a_slowly_upgraded_cell_works_under_an_old_leader(site, old_layers, package):
@@ -294,7 +290,7 @@ def test_the_upgrade_stops_at_a_problem_and_continues_later(site, next_package, 
     # The installation on m2 succeeds, but its cell does not stay up.
     hook = "/etc/apt/apt.conf.d/99fault"
     m2.run(f"""echo 'DPkg::Post-Invoke {{"systemctl stop diegod-cell"}};' > {hook}""")
-    done = m1.run(f"{RUN} --user admin --wait-s 20", check=False)
+    done = m1.run(f"{RUN} --user admin --wait-timeout 20s", check=False)
     assert done.returncode == 1
     assert "not healthy after the upgrade of m2" in done.stderr
     assert versions(m1, m2, m3) == [__version__, NEXT, __version__]

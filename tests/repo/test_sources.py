@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from diegod.models.cluster.oldest_release import OLDEST_RELEASE
 from tests.repo import tree
 from tests.repo.sources import imported, module_docstring
 
@@ -145,6 +146,16 @@ def test_only_the_listed_modules_start_processes_directly() -> None:
         tree.name_of(each) for each in tree.product_modules() if starts.search(each.read_text())
     }
     assert found == STARTS_PROCESSES
+
+
+def test_only_code_for_the_previous_release_is_marked_and_each_format_check_is() -> None:
+    """Each release deletes the marked code of its predecessor."""
+    mark = f"For {OLDEST_RELEASE} only"
+    for path in [*tree.product_modules(), *tree.ROOT.glob("diegod/**/*.proto")]:
+        text = path.read_text(encoding="utf-8")
+        assert set(re.findall(r"For \d+\.\d+ only", text)) <= {mark}, path
+        if re.search(r"(?m)^ +.*[<>=]=? FORMAT_\d", text):
+            assert mark in text, path
 
 
 def test_no_module_has_a_vague_name() -> None:
