@@ -94,7 +94,7 @@ def test_exit_0_is_final_until_the_service_is_started_again(project: Project) ->
 
     project.dev.run("dev", "kill", "cell-1").succeeded()
     project.dev.run("dev", "start", "cell-1").succeeded()
-    project.deploy(once=_counting("once", 0), reader=reader).succeeded()
+    project.deploy("reader", once=_counting("once", 0), reader=reader).succeeded()
     assert project.rows("once") == [first]
 
     for verbs in (["restart"], ["stop", "start"], ["start"]):
@@ -105,12 +105,12 @@ def test_exit_0_is_final_until_the_service_is_started_again(project: Project) ->
 
 
 def test_on_failure_limits_restarts_and_always_does_not(project: Project) -> None:
-    project.deploy(
-        "--detach",
+    deployed = project.deploy(
         limited=_counting("limited", 1) + ", restart: 'on-failure:3'",
         again=_counting("again", 0) + ", restart: always",
         reader=f"command: [sleep, '1000'], volumes: ['data:/v:ro'], {_QUICK}",
-    ).succeeded()
+    )
+    assert deployed.status == 1, deployed.shown
     project.wait_for("limited", state="CRASHED", crash_count=4)
     project.wait_for("reader", state="RUNNING")
     until("five runs", lambda: int(project.shell("reader", "wc -l < /v/again")) >= 5, _WAIT_S)

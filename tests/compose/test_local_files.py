@@ -68,7 +68,9 @@ def deploy(dev: Dev, directory: Path, **services: str) -> Done:
     """Deploy a project, which is named after its directory."""
     lines = [f"  {name}: {{{_SERVICE}, {fields}}}\n" for name, fields in services.items()]
     written(directory, {"compose.yaml": "services:\n" + "".join(lines)})
-    return dev.run("compose", "-f", str(directory / "compose.yaml"), "up", "-d", timeout_s=120)
+    return dev.run(
+        "compose", "-f", str(directory / "compose.yaml"), "up", "-d", "--verbose", timeout_s=120
+    )
 
 
 def shell(dev: Dev, directory: Path, service: str, script: str) -> str:

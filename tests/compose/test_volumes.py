@@ -182,7 +182,7 @@ def test_an_image_volume_below_a_named_volume_is_stored_in_it(dev: Dev, tmp_path
     project, text = Project(dev, tmp_path, "below"), nested_service("'data:/srv'")
     assert "is stored in volume below_data" in project.deploy(text).succeeded().err
     project.sh("db/0", "echo 42 >/srv/db/table")
-    assert "db: no change" in project.deploy(text).succeeded().err
+    assert "db: no change" in project.deploy(text, "--verbose").succeeded().err
     assert [each["name"] for each in project.volumes()] == ["below_data"]
     assert project.run("task", "run", "-v", "below_data:/v", "cat", "/v/db/table").out == "42\n"
 

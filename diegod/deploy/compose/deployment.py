@@ -288,7 +288,7 @@ class _Deployment:
             volumes.external,
             self.caller.cli,
         )
-        if obstacles or (needed.obstacles() and not (self.options.approve and needed.can_be_added)):
+        if obstacles or (needed.obstacles() and not self.options.approve):
             obstacles += needed.obstacles()
             raise DeployError(Reason.RESOURCE_CONFLICT, "nothing was stored", obstacles)
         gone = await orphans(client, self.project, documents)

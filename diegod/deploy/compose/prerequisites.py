@@ -24,10 +24,6 @@ class Prerequisites:
     volumes: Sequence[ComposeVolume]
     cli: str
 
-    @property
-    def can_be_added(self) -> bool:
-        return bool(self.grants.wanted or not self.grants.lines)
-
     def obstacles(self) -> list[str]:
         """Return what is missing, with the commands that add it."""
         volumes = (

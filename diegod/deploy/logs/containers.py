@@ -26,10 +26,12 @@ if TYPE_CHECKING:
 LoggedContainer = ActualLrp | Task | RetainedLog
 Labelled = list[tuple[str, LoggedContainer]]
 
-_MAY_LACK = "so lines of replaced instances may be missing"
 _NOTICES = {
     ListLogsReply.UNREACHABLE: "is missing or does not respond, so any logs on it are omitted",
-    ListLogsReply.EARLIER_RELEASE: f"stored logs with an earlier release of diegod, {_MAY_LACK}",
+    ListLogsReply.EARLIER_RELEASE: (
+        "stored logs with an earlier release of diegod, so lines of replaced instances may be "
+        "missing"
+    ),
 }
 
 

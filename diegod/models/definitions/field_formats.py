@@ -9,11 +9,10 @@ from typing import NamedTuple
 
 from google.protobuf.message import Message
 
+from diegod.models.cluster.oldest_release import OLDEST_FORMAT, OLDEST_RELEASE
 from diegod.models.definitions.features import Definition
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition, TaskScheduleDefinition
 
-#: The format of release 0.6, the earliest that this client supports.
-_OLDEST_FORMAT = 7
 #: A member of any release reports this format until it has the cluster's state.
 _NO_STATE = 1
 
@@ -40,11 +39,11 @@ _NEWER: Mapping[NewerFields, Callable[[Definition], object]] = {
 
 def format_problem(cluster_format: int) -> str:
     """Return why this client does not support a cluster of this format, or "" if it does."""
-    if not _NO_STATE < cluster_format < _OLDEST_FORMAT:
+    if not _NO_STATE < cluster_format < OLDEST_FORMAT:
         return ""
     return (
-        f"the cluster runs a release before 0.6 (format {cluster_format}), which this client does "
-        "not support: upgrade the cluster to 0.6 first, with a client of 0.6"
+        f"the cluster runs a release before {OLDEST_RELEASE} (format {cluster_format}), which this "
+        f"client does not support: upgrade the cluster to {OLDEST_RELEASE} first"
     )
 
 

@@ -3,8 +3,7 @@
 A finished instance exited with status 0 and is not restarted (`CrashPolicy.on_success`). Its state
 is CRASHED, because clients of earlier releases fail on a state that they do not know.
 
-`health` is the result of a status check (`StatusCheck`). The BBS stores both fields only from
-cluster format 4 on, so a rule that reads them needs no check of the format.
+`health` is the result of a status check (`StatusCheck`).
 """
 
 from diegod.v1.record_pb2 import ActualLrp

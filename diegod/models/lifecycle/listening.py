@@ -2,8 +2,7 @@
 
 A closed port counts against an instance only in comparison with the LRP's other instances. An LRP
 that never listens on a port therefore runs, receives traffic and updates as if it had not declared
-that port. The BBS stores the field only from cluster format 4 on, so a rule that reads the field
-does not need to check the format.
+that port.
 """
 
 from collections.abc import Collection, Sequence

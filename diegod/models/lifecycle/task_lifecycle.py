@@ -44,7 +44,7 @@ ARRAY_TRANSITIONS: dict[tuple[State.ValueType, str], tuple[State.ValueType | Non
     (Task.COMPLETED, "reconcile_array"): (Task.COMPLETED, None),
     (Task.RESOLVING, "reconcile_array"): (Task.RESOLVING, None),
 }
-#: A brain of an earlier release would place an array, or fail it because it has no cell.
+#: Only the elements of an array are placed, and have a cell.
 _NOT_FOR_ARRAYS = frozenset(
     {(Task.PENDING, "place_task"), (Task.PENDING, "refuse_task"), (Task.RUNNING, "fail_task")}
 )

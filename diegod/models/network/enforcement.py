@@ -11,7 +11,7 @@ from diegod.v1.record_pb2 import Cell, NetworkNode
 def has_joined(cell: Cell, node: NetworkNode | None) -> bool:
     """Return whether the cell is in the cluster network.
 
-    A stored row without features is that of a missing cell of release 0.2, which is not.
+    A cell of release 0.2 never is. Its stored row has no features, and remains until `cell rm`.
     """
     return bool(cell.features) and node is not None and not node.HasField("removed_at")
 

@@ -1,6 +1,6 @@
 """Chooses the container subnets of a cell so that they overlap nothing else in the cluster.
 
-The BBS state machine (`apply`) runs this code, so its results are part of cluster format 4.
+The BBS state machine (`apply`) runs this code, so its results are part of the cluster format.
 """
 
 import hashlib

@@ -1,7 +1,6 @@
 """Checks whether a new definition would misdirect an LRP's traffic.
 
-The BBS applies these rules from cluster format 5 on. The client also applies
-them.
+The BBS and the client both apply these rules.
 """
 
 import shlex

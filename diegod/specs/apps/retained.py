@@ -16,7 +16,7 @@ _OF_PROCESS = ("stop_timeout_ms", "update_order", "volumes", "autoscale")
 
 
 def retain_settings(config: AppConfig, current: AppConfig) -> None:
-    """Give `config` the settings of `current`: for a rollback, or for an earlier client."""
+    """Give `config` the settings of `current`: for a rollback, or if a client omits them."""
     for into, source in ((config, current), (config.manifest, current.manifest)):
         if into.backend != source.backend:
             into.backend = source.backend

@@ -123,9 +123,8 @@ async def test_a_restricted_user_gets_only_their_domains(site: Site) -> None:
     assert (await site.get("/view/routes"))[0].status == 502
 
 
-@pytest.mark.parametrize("reason", [Reason.UNIMPLEMENTED, Reason.UNAVAILABLE])
-async def test_routes_are_listed_without_the_state_of_routers(site: Site, reason: Reason) -> None:
-    site.cluster.calls["IngressService/Get"] = DomainError(reason, "not here")
+async def test_routes_are_listed_without_the_state_of_routers(site: Site) -> None:
+    site.cluster.calls["IngressService/Get"] = DomainError(Reason.UNAVAILABLE, "not here")
     add_lrps(site, records.an_lrp_row())
     view = await site.view("routes")
     assert [(each["name"], each["url"]) for each in view["routes"]] == [("web.example.com", "")]

@@ -1,4 +1,4 @@
-"""Restart policies and memory limits of a service, and their form for an earlier release."""
+"""Restart policies and memory limits of a service."""
 
 from pathlib import Path
 
