@@ -97,8 +97,7 @@ def test_rules_are_a_bounded_set(board: ReplicaBoard) -> None:
 @pytest.mark.parametrize(
     ("features", "cannot_isolate", "expected"),
     [
-        ([], None, "older version of diegod): upgrade it"),
-        ([], "", "older version of diegod): upgrade it"),  # it was rolled back
+        ([], "", "has not joined the cluster network"),  # a stored row without features
         (sorted(CELL_FEATURES), None, "has not joined the cluster network"),
         (sorted(CELL_FEATURES), "it uses exec", "(it uses exec): use only the runc or docker"),
     ],
