@@ -1,6 +1,7 @@
 """Each way in which a push fails has a clear message, and the previous release keeps serving."""
 
 import os
+import shutil
 import signal
 
 import pytest
@@ -16,16 +17,23 @@ AT_GATE = "at the 1st gate"
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
+def site(tmp_path_factory):
+    """The directory of every version, because a push from another one is rejected."""
+    return tmp_path_factory.mktemp("source") / "site"
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory, site):
     with push_cluster(tmp_path_factory.mktemp("push")) as cluster:
-        PushedApp(cluster, tmp_path_factory.mktemp("first") / "site").push().succeeded()
+        PushedApp(cluster, site).push().succeeded()
         yield cluster
 
 
 @pytest.fixture
-def app(cluster, tmp_path):
+def app(cluster, site):
     """The source of version two. Version one must answer every request of the test."""
-    app = PushedApp(cluster, tmp_path / "site")
+    shutil.rmtree(site)
+    app = PushedApp(cluster, site)
     app.set_version("two")
     with app.under_requests() as responses:
         yield app
