@@ -31,6 +31,20 @@ def retain_settings(config: AppConfig, current: AppConfig) -> None:
             process.MergeFrom(AppProcess(**values))
 
 
+def needs_app_settings(config: AppConfig, current: AppConfig) -> bool:
+    """Whether a client that ignores the app's settings would omit a volume or a protection."""
+    added = {x.type for x in config.processes} - {x.type for x in current.processes}
+    returning = [x.definition for x in current.removed_processes if x.process.type in added]
+    if any(x.volume_mounts or any(map(is_protected, x.routes.http)) for x in returning):
+        return True
+    if added and current.volumes:
+        return True
+    adds_route = {*claims(config.routes)} - {*claims(current.routes)}
+    is_declared = any(map(is_protected, current.route_options))
+    is_known = any(same_route(each, config.routes) for each in current.removed_routes)
+    return bool(adds_route and (is_declared or is_known))
+
+
 def record_removals(
     app: str, config: AppConfig, current: AppConfig, lrps: Mapping[str, LrpDefinition]
 ) -> None:

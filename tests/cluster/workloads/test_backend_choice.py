@@ -13,7 +13,6 @@ from diegod import sdk
 from tests.cluster.pushed_app import DOMAIN, PushedApp, push_cluster
 from tests.cluster.terminal import use_in_process
 from tests.cluster.waiting import until
-from tests.packages.releases import FORMAT_6_COMMIT, unpack_source
 
 pytestmark = [pytest.mark.root, pytest.mark.gvisor, pytest.mark.timeout(300)]
 
@@ -36,15 +35,6 @@ def cluster(tmp_path_factory):
 @pytest.fixture
 def dev(cluster):
     return cluster.dev
-
-
-@pytest.fixture(scope="module")
-def earlier_client(cluster, tmp_path_factory):
-    """The environment in which `diegod` is that of release 0.5."""
-    source = tmp_path_factory.mktemp("release")
-    unpack_source(FORMAT_6_COMMIT, source)
-    plugins = cluster.operator.home / "plugins"
-    return cluster.operator.with_environ(PYTHONPATH=f"{source}:{plugins}", no_proxy="*")
 
 
 def kernel_of(terminal, name):
@@ -93,7 +83,7 @@ def test_an_operator_cannot_choose_to_run_without_a_container(cluster):
     assert "would run it without a container" in denied.err
 
 
-def test_a_service_keeps_its_backend_and_its_volume_through_restarts(cluster, earlier_client):
+def test_a_service_keeps_its_backend_and_its_volume_through_restarts(cluster):
     user, script = cluster.operator, f"echo start >> /data/starts; touch /x || {{ {SERVE}; }}"
     user.run("volume", "create", "data").succeeded()
     flags = ("--backend", "gvisor", "-p", "8080", "-v", "data:/data", "--read-only")
@@ -107,8 +97,7 @@ def test_a_service_keeps_its_backend_and_its_volume_through_restarts(cluster, ea
     until("the cell", lambda: not user.run("exec", "safe", "--", "true").status, 60)
     assert user.run("exec", "safe", "--", "cat", "/data/starts").out == "start\n"
 
-    assert "0.5" in earlier_client.run("version").out.splitlines()[0]
-    earlier_client.run("lrp", "update", "safe", "-e", "A=b", "--no-init").succeeded()
+    user.run("lrp", "update", "safe", "-e", "A=b", "--no-init").succeeded()
     assert user.run(*fetch).succeeded().out == "gvisor\n"
     assert user.run("exec", "safe", "--", "cat", "/data/starts").out == "start\nstart\n"
     user.run("lrp", "update", "safe", "--backend", "auto").succeeded()
@@ -168,9 +157,7 @@ def test_a_compose_service_with_the_runtime_runsc_runs_under_gvisor(cluster, tmp
     compose("down")
 
 
-def test_an_apps_commands_inherit_its_backend_and_its_build_does_not(
-    cluster, earlier_client, tmp_path
-):
+def test_an_apps_commands_inherit_its_backend_and_its_build_does_not(cluster, tmp_path):
     app = PushedApp(cluster, tmp_path / "shop")
     app.write("kernel", f"#!/bin/sh\necho $1 under $({KERNEL})").chmod(0o755)
     app.write("Procfile", "web: ./serve\nrelease: ./kernel release")
@@ -186,13 +173,10 @@ def test_an_apps_commands_inherit_its_backend_and_its_build_does_not(
     assert nightly["domain"] == DOMAIN
     shown = app.run("task", "schedule", "show", nightly["name"], "-o", "json").succeeded().out
     assert '"backend": "gvisor"' in shown
-    for client in (cluster.operator, earlier_client):
-        done = client.run("app", "run", "shop", "--", "./kernel", "command").succeeded()
-        assert done.out == "command under gvisor\n"
+    done = app.run("app", "run", "shop", "--", "./kernel", "command").succeeded()
+    assert done.out == "command under gvisor\n"
 
     app.write("manifest.yml", "applications:\n- memory: 128M")
-    rejected = earlier_client.run("push", str(app.directory), timeout_s=120)
-    assert "without its backend, gvisor. Upgrade the client" in rejected.err
     assert "release under gvisor" in app.push().succeeded().shown
     assert "release under linux" in app.push("--backend", "auto").succeeded().shown
     app.run("app", "rollback", "shop").succeeded()

@@ -6,10 +6,12 @@ not depend on how a release becomes a definition.
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.definitions import host_access
+from diegod.models.definitions.backend_choice import chosen_backend
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.apps import lrp_name
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation import admission
+from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.core.apps import records
 from diegod.raftbbs.core.tasks.rows import shortened
@@ -17,7 +19,7 @@ from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.tick import SUBMISSION_BYTES_MAX
 from diegod.specs.apps.definitions import scheduled_task
 from diegod.v1.app_pb2 import Release
-from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 from diegod.v1.record_pb2 import App, TaskSchedule
 from diegod.v1.user_pb2 import User
 
@@ -47,6 +49,17 @@ def fill_app_schedule(state: StateView, schedule: TaskSchedule) -> int:
     if not is_by_admins or (lrp is not None and lrp.needs.restricted_domain):
         host_access.restrict(schedule.task.needs, definition.task, state.domain(schedule.domain))
     return release.number
+
+
+def inherit_backend(state: StateView, task: TaskDefinition) -> None:
+    """Give a task that runs its app's image the app's backend, which may be a sandbox."""
+    app = records.find_app(state, task.domain or DEFAULT_DOMAIN, task.app) or App()
+    for number in filter(None, (app.pending_release, app.current_release)):
+        release = records.release_of(state, app, number) or Release()
+        if release.image == task.rootfs:
+            if backend := chosen_backend(release.config.backend):
+                task.container.backend = backend
+            return
 
 
 async def add_app_task(handle: MemberHandle, command: c.Command) -> None:

@@ -6,6 +6,7 @@ from typing import Any
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import limits
+from diegod.models.definitions.backend_choice import chosen_backend
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.lifecycle.apps import app_key
 from diegod.models.lifecycle.instance_counts import instance_counts
@@ -37,6 +38,7 @@ from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.specs.apps.live_release import release_number, runs_release
 from diegod.specs.apps.retained import (
+    needs_app_settings,
     record_adopted_routes,
     record_removals,
     retain_settings,
@@ -218,10 +220,22 @@ class AppService:
 
 
 def _inherit(state: StateView, app: App, config: api.AppConfig, *, replace: bool) -> None:
-    """Add the fields that the app retains."""
+    """Add the fields that the app retains. Reject a release that silently omits a protection."""
     if (current := records.release_of(state, app, app.current_release)) is None:
         return
+    if (backend := chosen_backend(current.config.backend)) and not config.backend:
+        raise DomainError(
+            Reason.RESOURCE_CONFLICT,
+            f"this release would deploy {app.name} without its backend, {backend}. Upgrade the "
+            'client, or set config.backend to it or to "auto"',
+        )
     if not replace:
+        if needs_app_settings(config, current.config):
+            raise DomainError(
+                Reason.RESOURCE_CONFLICT,
+                f"this release would deploy a process type or a route of {app.name} without its "
+                "volumes or its protection. Upgrade the client, or set replace_settings",
+            )
         retain_settings(config, current.config)
     lrps = (each for each in records.lrps_of(state, app) if not each.removing)
     definitions = {name_of(each): latest_definition(state, each) for each in lrps}

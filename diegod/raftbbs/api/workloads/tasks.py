@@ -16,6 +16,7 @@ from diegod.raftbbs.api.member_handle import (
     unhurried,
 )
 from diegod.raftbbs.api.resources.images import ImageNames
+from diegod.raftbbs.api.workloads.app_tasks import inherit_backend
 from diegod.raftbbs.api.workloads.bulk import Answer, Write, in_bulk
 from diegod.raftbbs.api.workloads.lock_admission import admit_in_stream
 from diegod.raftbbs.api.workloads.naming import check_support, desire_by_name, with_guid
@@ -175,6 +176,9 @@ class TaskService:
         is_build = definition.HasField("output_image")
         if needs_resolving(definition.rootfs) or is_build:
             await self._images.pin([definition], self._images_of(definition.task_guid))
+        if definition.app and not (definition.container.backend or is_build):
+            with self._handle.state() as state:
+                inherit_backend(state, definition)
         admission.fill_defaults(definition)
         # Built in place, because protobuf copies a message that is passed by keyword.
         command = c.Command()

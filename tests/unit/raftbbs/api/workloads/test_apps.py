@@ -214,7 +214,7 @@ async def release(teams, caller=SHOP, *, replace_settings=True, **config):
     return added.config
 
 
-async def test_a_release_of_an_earlier_client_retains_the_settings(teams):
+async def test_a_release_retains_the_settings_by_default(teams):
     first = await release(
         teams,
         processes=[{"type": "web", "stop_timeout_ms": 5000}],
@@ -239,3 +239,17 @@ async def test_a_scheduled_task_has_the_current_release_and_its_authors_restrict
     task = (await teams.call(SHOP, "TaskService/Get", task_guid=reply.task.task_guid)).task
     assert (task.app, task.needs.restricted_domain) == ("web", restriction)
     assert task.definition.environment_variables == {"A": "2"}
+
+
+async def test_a_release_cannot_omit_a_volume_or_the_backend_silently(teams):
+    volumes = [{"volume": "data", "path": "/data"}]
+    await release(teams, processes=[{"type": "web"}], volumes=volumes, backend="gvisor")
+    more = [{"type": "web"}, {"type": "worker"}]
+    without_volume = release(teams, replace_settings=False, processes=more, backend="gvisor")
+    assert "without its volumes" in (await refused(without_volume)).message
+    assert "without its backend" in (await refused(release(teams, processes=more))).message
+
+    job = a_task(domain="shop", app="web")
+    task = (await teams.call(SHOP, "TaskService/Desire", definition=job)).task
+    stored = (await teams.call(SHOP, "TaskService/Get", task_guid=task.task_guid)).task
+    assert stored.definition.container.backend == "gvisor"
