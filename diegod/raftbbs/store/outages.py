@@ -1,7 +1,7 @@
 """Stores the most recent cluster outages (times without a quorum), in the table of counters.
 
-The outages are not part of the state hash, because members of earlier releases do not write them.
-So the result of a command must not depend on them. They are reported to the brain and to users.
+The outages are not part of the state hash, so the result of a command must not depend on them. They
+are reported to the brain and to users.
 """
 
 import struct

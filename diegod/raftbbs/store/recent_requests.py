@@ -2,7 +2,7 @@
 
 A task, an LRP or a similar record stores only the last request that changed it (`core.requests`).
 This table also recognizes a retry after another write has changed or removed the record. The
-table's retention time and size limit are fixed by cluster format 4.
+table's retention time and size limit are part of the cluster format.
 
 The outcomes are not declared as a `RecordKind`: no command changes them directly, and a restore
 deletes them.

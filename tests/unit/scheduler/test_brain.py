@@ -233,6 +233,7 @@ class TestWorkloads:
                 full_pass_s=30,
                 starting_weight=0.25,
                 features=[
+                    "placement-parameters",
                     "waiting-versions",
                     "standbys",
                     "autoscaling",
@@ -241,7 +242,6 @@ class TestWorkloads:
                     "volume-moves",
                     "database-members",
                     "backend-choice",
-                    "placement-parameters",
                 ],
             )
 

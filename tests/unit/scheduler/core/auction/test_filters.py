@@ -78,7 +78,8 @@ def test_host_directory_must_be_offered_by_the_cell() -> None:
 
 
 def test_workload_needs_a_cell_that_supports_its_features() -> None:
-    cells = [a_cell("c-1"), a_cell("c-2", os="linux"), a_cell("c-3", features=["secrets", "new"])]
+    cells = [a_cell("c-1"), a_cell("c-2", features=["secrets"])]
+    cells.append(a_cell("c-3", features=["secrets", "new"]))
     columns, each = a_table(cells).columns(task("t").work), RULES.filters["features"]
     for used, admitted in (
         ((), [True, True, True]),
