@@ -177,8 +177,10 @@ def test_both_clients_warn_of_the_unfinished_restore_and_the_outdated_tools(db):
             assert each["command"] in printed
 
 
-def test_the_warnings_command_finishes_the_restore(db, before):
-    db.new.shell(warning(db.new, UNFINISHED, INCOMPLETE)["command"])
+def test_the_original_command_finishes_the_restore(db, before):
+    """The record of a restore by 0.5 has neither its source nor its moment."""
+    assert "db restore SOURCE" in warning(db.new, UNFINISHED, INCOMPLETE)["command"]
+    db.new.run(f"db restore {SINGLE} --to {time_text(before.moment)} --as {INCOMPLETE}")
     assert described(db.new)[INCOMPLETE] == ("postgres", "running", 256, "")
     rows = db.new.ids(INCOMPLETE)
     assert wrongly_restored(db.writers[SINGLE].writes, rows, before.moment) == []
