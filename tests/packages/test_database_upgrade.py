@@ -259,7 +259,7 @@ def test_the_runner_of_0_6_creates_and_binds_a_previews_database_until_its_remov
     assert runner_version(db) == OLD_VERSION
 
 
-def test_the_client_of_0_6_cannot_install_its_older_tools(db):
+def test_the_client_of_0_6_retains_the_newer_tools(db):
     def state():
         shown = db.new.record(f"db show {BOUND}")
         trial = db.new.run(f"task schedule show trial_db_{BOUND}_default -o json").stdout
@@ -275,12 +275,11 @@ def test_the_client_of_0_6_cannot_install_its_older_tools(db):
     updated = state()
     assert (updated["tools"], updated["trial_tools"]) == (TOOLS_VERSION, [TOOLS_VERSION])
 
-    rejected = db.old.run(f"db update {BOUND} -m 300", check=False)
-    print(rejected.stderr)
-    assert rejected.returncode == 4
-    assert state() == updated
     db.old.run(f"db create {BOUND}")
     assert state() == updated
+    db.old.run(f"db update {BOUND} -m 300")
+    resized = state()
+    assert resized == updated | {"memory_mb": 300, "containers": resized["containers"]}
     db.new.run(f"task dispatch trial_db_{BOUND}_default --wait")
     assert db.visit() == 3
 

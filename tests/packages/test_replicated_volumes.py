@@ -76,8 +76,9 @@ def test_an_upgrade_warns_about_data_in_an_image_volume_below_a_volume(
     wait_until_healthy(m1)
 
     # The container of 0.4 outlives both upgrades.
-    upgraded = m1.run("diegod upgrade run diegod_*.deb --stable-for 3s", timeout_s=900)
-    assert "LRP plain stores /srv/db" in upgraded.stdout + upgraded.stderr
+    wait_for_output(m1, "diegod upgrade check diegod_*.deb", "LRP plain stores /srv/db")
+    m1.run("diegod upgrade run diegod_*.deb --stable-for 3s", timeout_s=900)
+
     wait_for_output(m1, "diegod status", "LRP plain stores /srv/db")
     assert "deletes that data" in m1.run("diegod lrp restart plain").stderr
     for name in ("moved", "plain"):
