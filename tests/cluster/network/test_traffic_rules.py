@@ -36,7 +36,9 @@ async def test_a_moved_route_is_removed_only_by_a_client_that_has_seen_it(client
     with pytest.raises(DomainError, match=r"would remove shop\.example\.com") as raised:
         await client.lrps.desire(an_lrp("green"))
     assert raised.value.reason is Reason.RESOURCE_CONFLICT
-    stored = await documents.store(Session(), client, an_lrp("green"), at=None, removes_routes=True)
+    stored = await documents.store(
+        Session(), client, an_lrp("green"), at=None, removes_routes=True, cause="test"
+    )
     assert not stored.routes.http
 
 
@@ -71,7 +73,9 @@ async def test_only_a_concurrent_change_of_the_definition_is_a_conflict(
         return found
 
     monkeypatch.setattr(documents, "stored_lrp", read_then_change)
-    storing = documents.store(Session(), client, an_lrp("web", annotation="mine"), at=None)
+    storing = documents.store(
+        Session(), client, an_lrp("web", annotation="mine"), at=None, cause="test"
+    )
     if changes_definition:
         with pytest.raises(DomainError, match="revision"):
             await storing
