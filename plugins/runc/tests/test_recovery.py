@@ -132,7 +132,8 @@ async def test_create_does_not_keep_the_errors_of_an_interrupted_attempt(bench: 
 
 
 async def test_container_keeps_running_after_conmon_is_killed(bench: Bench) -> None:
-    agent, spec = await bench.agent(), bench.spec(*WITNESS)
+    """The container writes nothing, because its output has no reader without conmon."""
+    agent, spec = await bench.agent(), bench.spec("sleep", "1000")
     started = await bench.start(agent, spec)
     conmon_of(spec.directory).signal(signal.SIGKILL)
     assert await agent.inspect(spec.handle) == started
