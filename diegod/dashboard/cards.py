@@ -8,7 +8,6 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from diegod.dashboard.crashes import crash_groups
-from diegod.deploy.texts import instance_ref, port_mappings, task_result
 from diegod.models.databases.names import PREFIX, TRIAL_PREFIX
 from diegod.models.databases.servers import is_server
 from diegod.models.git.branches import POLLER
@@ -22,6 +21,7 @@ from diegod.models.network.workload_names import guid_of, name_of
 from diegod.models.schedules.slots import next_slot
 from diegod.models.timestamps import seconds
 from diegod.status.services import ServiceState, service_state, why_unreachable
+from diegod.status.workload_texts import instance_ref, port_mappings, task_result
 from diegod.v1.history_pb2 import FailingSite
 from diegod.v1.record_pb2 import (
     ActualLrp,

@@ -5,9 +5,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from diegod.deploy.texts import instance_ref
 from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.timestamps import seconds
+from diegod.status.workload_texts import instance_ref
 from diegod.v1.record_pb2 import ActualLrp
 from diegod.views.story_lines import Line, clock_time
 

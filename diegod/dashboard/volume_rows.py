@@ -8,11 +8,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from diegod.dashboard.cards import schedule_card
-from diegod.deploy.texts import task_result
 from diegod.models.definitions.volume_locations import LOCAL
 from diegod.models.timestamps import seconds
 from diegod.specs.volume_backups import folder_of
 from diegod.status.replicas import used_mb
+from diegod.status.workload_texts import task_result
 from diegod.v1.record_pb2 import Task, TaskSchedule, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 

@@ -6,7 +6,6 @@ from contextlib import AbstractAsyncContextManager, contextmanager
 from datetime import tzinfo
 from typing import TYPE_CHECKING
 
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import (
     DeployEvent,
     DeployWarning,
@@ -14,6 +13,7 @@ from diegod.deploy.events import (
     UploadProgress,
     WorkloadStatus,
 )
+from diegod.models.deploy_errors import DeployError
 from diegod.models.quantities import amount
 from diegod.world import Clock
 

@@ -7,7 +7,7 @@ from typing import IO, cast
 
 from diegod.client import RemoteProgram
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.v1.container_pb2 import ExecEnd

@@ -15,12 +15,12 @@ from diegod.deploy import events
 from diegod.deploy.apps.builder_grant import NoBuilderError
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError, as_deploy_error
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
 from diegod.git_runner.checkout import Checkout, remove_escaping_links
 from diegod.git_runner.git import GitError
 from diegod.git_runner.job import job_target, push_checkout, wider_source
 from diegod.models.definitions.features import API_SOCKET_PATH
+from diegod.models.deploy_errors import DeployError, as_deploy_error
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.v1.app_pb2 import GitCommit

@@ -19,9 +19,9 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.databases.creation import DatabaseOptions, create_database
 from diegod.deploy.databases.records import find_database
 from diegod.deploy.databases.updates import update_database
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.workloads import or_none
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.apps.manifest_preview import adapt_to_branch
 from diegod.v1.app_pb2 import AppConfig, GitCommit

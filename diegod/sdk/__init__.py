@@ -19,7 +19,7 @@ from diegod.deploy.databases.summary import (
     PrimaryChange,
     RestorablePeriod,
 )
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.sdk.blocking import SyncCluster, SyncForward, SyncProcess, SyncSandbox, connect
 from diegod.sdk.cluster import AsyncCluster, connect_async
 from diegod.sdk.deployments import DeployedService

@@ -8,8 +8,8 @@ from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext
 
 from diegod.client import Client
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import BuildOutput, DeployEvent, DeployWarning
+from diegod.models.deploy_errors import DeployError
 from diegod.world import SystemClock
 
 OnEvent = Callable[[DeployEvent], None]

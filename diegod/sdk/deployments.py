@@ -23,13 +23,13 @@ from diegod.deploy.compose.storage.volume_removal import (
 )
 from diegod.deploy.documents.apply import apply_documents
 from diegod.deploy.documents.files import read_documents
-from diegod.deploy.errors import DeployError
 from diegod.deploy.logs.containers import find_logs
 from diegod.deploy.logs.follower import LogFollower
 from diegod.deploy.logs.selection import LogSelection, grep_pattern
 from diegod.deploy.logs.sources import lrp_source
 from diegod.deploy.lookup.workloads import find_lrp
 from diegod.deploy.waiting.workloads import wait_for_workloads
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.network.routes import convert_to_ascii
 from diegod.models.network.workload_names import name_of

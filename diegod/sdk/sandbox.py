@@ -13,11 +13,11 @@ from typing import IO
 
 from diegod.client import RemoteProgram
 from diegod.deploy.copying import TransferError, copy_in, copy_out
-from diegod.deploy.errors import DeployError
 from diegod.deploy.forwarding.relay import PortForwarder
 from diegod.deploy.forwarding.target import ForwardTarget
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.waiting.task_follower import cancel_all
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds

@@ -8,13 +8,13 @@ from diegod.client import Client
 from diegod.client.interfaces import NoResponseError
 from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.checks.grants import require_grants
-from diegod.deploy.texts import has_own_status
 from diegod.deploy.waiting.pulls import pulls_reported
 from diegod.deploy.waiting.task_follower import TaskFollower
 from diegod.models.errors import DomainError, Reason
 from diegod.sdk.connection import ProgramCaller
 from diegod.sdk.errors import UnknownOutcomeError, error_of
 from diegod.sdk.results import CommandResult, OutputCollector
+from diegod.status.workload_texts import has_own_status
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 from diegod.v1.stream_pb2 import LogChunk

@@ -4,16 +4,16 @@ import asyncio
 from collections.abc import Awaitable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.dependencies import AwaitedDependency, DependencyReader
 from diegod.deploy.lookup.subject import Subject
 from diegod.deploy.lookup.workloads import or_none
-from diegod.deploy.texts import instance_ref, instance_state
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.instance_health import EXITED
 from diegod.models.lifecycle.listening import is_reachable
 from diegod.models.lifecycle.standbys import is_standby
 from diegod.status.services import why_unreachable
+from diegod.status.workload_texts import instance_ref, instance_state
 from diegod.v1.brain_pb2 import ExplainReply
 from diegod.v1.cell_pb2 import CellStatus
 from diegod.v1.definition_pb2 import LrpDefinition

@@ -3,7 +3,6 @@
 import shlex
 from collections.abc import Iterator, Sequence
 
-from diegod.deploy.waiting.canary_texts import split_text
 from diegod.models.definitions.actions import text_of
 from diegod.models.lifecycle.autoscaling import policy_text
 from diegod.models.network.published_ports import port_text
@@ -12,6 +11,7 @@ from diegod.models.network.routes import route_name, route_texts
 from diegod.models.network.services import ZONE, names
 from diegod.models.network.workload_names import name_of
 from diegod.models.quantities import amount_mb
+from diegod.status.rollout.canary_texts import split_text
 from diegod.v1.definition_pb2 import Check, ContainerOptions, PortMapping
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 from diegod.views.records import dependency_text, lrp_note, other_states, resources_text, running_of

@@ -8,13 +8,6 @@ from typing import TypeVar
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
-from diegod.deploy.texts import (
-    instance_ref,
-    instance_state,
-    instances_text,
-    port_mappings,
-    task_result,
-)
 from diegod.models.lifecycle.autoscaling import bounds_text
 from diegod.models.lifecycle.instance_health import EXITED, has_crashed
 from diegod.models.lifecycle.listening import is_reachable, listening_problem
@@ -22,6 +15,13 @@ from diegod.models.network.workload_names import name_of
 from diegod.models.quantities import age, amount_mb
 from diegod.models.timestamps import seconds
 from diegod.specs.json_form import json_form
+from diegod.status.workload_texts import (
+    instance_ref,
+    instance_state,
+    instances_text,
+    port_mappings,
+    task_result,
+)
 from diegod.v1 import cell_pb2, record_pb2
 from diegod.v1.definition_pb2 import Dependency, LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Cell, DesiredLrp, Rollout, Task

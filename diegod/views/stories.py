@@ -4,8 +4,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.subject import CELL, TASK, Subject, find
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import ActualLrp, Task, Transition
 from diegod.v1.stream_pb2 import LogChunk

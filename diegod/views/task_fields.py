@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 
-from diegod.deploy.texts import task_result
 from diegod.models.definitions.actions import text_of
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.field_rules import shortened
+from diegod.status.workload_texts import task_result
 from diegod.v1.record_pb2 import Callback, Task
 from diegod.views.records import dependency_text, resources_text
 

@@ -18,9 +18,9 @@ from diegod.deploy.logs.follower import LogFollower
 from diegod.deploy.logs.selection import LogSelection
 from diegod.deploy.logs.sources import app_source, last_task
 from diegod.deploy.lookup.apps import find_app, find_process, process_type
-from diegod.deploy.texts import task_result
 from diegod.models.git.branches import last_attempt, running_deployment
 from diegod.models.hints.printable import one_line
+from diegod.status.workload_texts import task_result
 from diegod.v1.app_pb2 import GetAppReply
 from diegod.v1.record_pb2 import App, Task
 

@@ -14,11 +14,11 @@ from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.naming import app_name
 from diegod.deploy.lookup.apps import find_app, processes, usable_release
-from diegod.deploy.texts import instances_text
 from diegod.deploy.waiting.lrps import wait_until_gone
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.apps.bindings import app_bindings
 from diegod.specs.json_form import json_form
+from diegod.status.workload_texts import instances_text
 from diegod.v1.record_pb2 import App
 from diegod.views.tables import RecordView
 

@@ -11,12 +11,12 @@ from diegod.deploy.apps.naming import app_name
 from diegod.deploy.apps.pending_restart import oldest_start, outdated_variables
 from diegod.deploy.lookup.apps import find_app, process_type, processes, usable_release
 from diegod.deploy.lookup.workloads import or_none
-from diegod.deploy.texts import instances_in_order, task_result
 from diegod.models.definitions.backend_choice import chosen_backend
 from diegod.models.lifecycle.autoscaling import policy_text
 from diegod.models.quantities import amount_mb
 from diegod.specs.apps.bindings import app_bindings, bound_database
 from diegod.specs.json_form import json_form
+from diegod.status.workload_texts import instances_in_order, task_result
 from diegod.v1.app_pb2 import AppConfig, GetAppReply
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Task
 from diegod.views import records

@@ -9,8 +9,8 @@ from diegod.cli.cell.group import app, find
 from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
-from diegod.deploy.texts import instances_in_order
 from diegod.specs.json_form import json_form
+from diegod.status.workload_texts import instances_in_order
 from diegod.v1.record_pb2 import Task
 from diegod.views.cell_fields import cell_fields
 from diegod.views.records import cell_view, instance_view, task_view

@@ -19,8 +19,8 @@ from diegod.deploy.compose.deployed import (
     model_of,
     service_of,
 )
-from diegod.deploy.texts import instances_in_order
 from diegod.models.hints.printable import one_line
+from diegod.status.workload_texts import instances_in_order
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 from diegod.views.tables import Column, RecordView
 

@@ -6,8 +6,8 @@ from diegod.cli.terminal.errors import NOT_FOUND, USAGE, CliError
 from diegod.deploy.lookup.refs import named, split_instance
 from diegod.deploy.lookup.subject import LRP, TASK, Subject, find
 from diegod.deploy.lookup.workloads import check_domain
-from diegod.deploy.texts import instance_ref
 from diegod.models.network.workload_names import name_of
+from diegod.status.workload_texts import instance_ref
 from diegod.v1.record_pb2 import ActualLrp, Task
 
 if TYPE_CHECKING:

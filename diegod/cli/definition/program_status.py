@@ -9,7 +9,7 @@ from diegod.cli.terminal.errors import (
     NOT_EXECUTABLE,
     TIMED_OUT,
 )
-from diegod.deploy.texts import has_own_status
+from diegod.status.workload_texts import has_own_status
 from diegod.v1.record_pb2 import Task
 
 _STATUSES: Mapping[Task.Failure.ValueType, int] = {

@@ -9,9 +9,9 @@ from diegod.cli.image.group import app
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
-from diegod.deploy.texts import short_name
 from diegod.models.definitions.image_owners import owners_of
 from diegod.specs.json_form import json_form
+from diegod.status.workload_texts import short_name
 from diegod.v1.imported_image_pb2 import ImportedImage
 from diegod.views.records import since
 from diegod.views.tables import Column, RecordView

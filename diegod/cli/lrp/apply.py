@@ -21,9 +21,9 @@ from diegod.deploy.checks.replacement import lost_settings
 from diegod.deploy.checks.route_warnings import lost_options
 from diegod.deploy.documents.bindings import add_bindings
 from diegod.deploy.documents.lrps import store
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import find_lrp, stored_lrp
 from diegod.models.definitions.in_place import changed_in_place
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.network.routes import route_name

@@ -11,9 +11,9 @@ from diegod.cli.terminal.errors import FAILED
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.lookup.workloads import find_lrp
-from diegod.deploy.texts import instances_text
 from diegod.deploy.waiting.lrps import wait_until_gone
 from diegod.models.network.workload_names import name_of
+from diegod.status.workload_texts import instances_text
 
 
 @verb(app, "rm", finds_names=True)

@@ -13,7 +13,7 @@ from diegod.deploy.logs.containers import FoundLogs, find_logs
 from diegod.deploy.logs.follower import LogFollower, LogWriter, read_log
 from diegod.deploy.logs.previous import previous_instances
 from diegod.deploy.logs.sources import lrp_source
-from diegod.deploy.texts import instance_ref, instances_in_order
+from diegod.status.workload_texts import instance_ref, instances_in_order
 from diegod.v1.lrp_pb2 import GetLrpReply
 from diegod.v1.record_pb2 import ActualLrp
 

@@ -12,10 +12,10 @@ from diegod.cli.terminal.verbs import CellOption, DomainOption, verb
 from diegod.deploy.lookup.dependencies import DependencyReader
 from diegod.deploy.lookup.refs import split_instance
 from diegod.deploy.lookup.workloads import find_lrp
-from diegod.deploy.texts import instances_in_order
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.network.workload_names import name_of
 from diegod.specs.json_form import json_form, spec_form
+from diegod.status.workload_texts import instances_in_order
 from diegod.v1.record_pb2 import ActualLrp
 from diegod.views.cluster_facts import statuses_of_instances
 from diegod.views.lrp_fields import lrp_fields

@@ -25,7 +25,6 @@ from diegod.deploy.documents.lrps import store
 from diegod.deploy.lookup.refs import split_instance
 from diegod.deploy.lookup.workloads import find_lrp
 from diegod.deploy.lrp_control import control, roll, stop_lrp
-from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.lrps import (
     wait_until_replaced,
     was_running,
@@ -33,6 +32,7 @@ from diegod.deploy.waiting.lrps import (
 from diegod.models.definitions.image_reference import registry_image, without_digest
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.specs.json_form import json_form
+from diegod.status.workload_texts import instance_ref
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import LrpVersion

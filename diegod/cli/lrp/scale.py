@@ -13,10 +13,10 @@ from diegod.cli.terminal.verbs import verb
 from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.documents.lrps import store
 from diegod.deploy.lookup.workloads import find_lrp
-from diegod.deploy.texts import instances_text
 from diegod.models.lifecycle.autoscaling import policy_text, within_bounds
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.network.workload_names import name_of
+from diegod.status.workload_texts import instances_text
 from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:

@@ -19,8 +19,8 @@ from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import FAILED, NOT_FOUND, REFUSED, USAGE, CliError
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
-from diegod.deploy.texts import instance_ref
 from diegod.status.health import ClusterHealth
+from diegod.status.workload_texts import instance_ref
 from diegod.views.brain_view import read_rows
 from diegod.views.cluster_health import read_health
 from diegod.views.tables import Column, RecordView

@@ -16,8 +16,8 @@ from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import FAILED, TIMED_OUT, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.subject import CELL, LRP, TASK, Subject, find
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.v1.event_pb2 import WatchRequest

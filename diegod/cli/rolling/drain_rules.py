@@ -3,11 +3,11 @@
 from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
-from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.drain_progress import Look, instance_line, primary_line
 from diegod.models.databases.members import is_database_member
 from diegod.models.replication.directories import is_replicated
 from diegod.models.settings.needed_grants import needed_grants
+from diegod.status.workload_texts import instance_ref
 from diegod.v1.record_pb2 import ActualLrp, Cell
 
 if TYPE_CHECKING:

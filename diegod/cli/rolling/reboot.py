@@ -11,10 +11,10 @@ from diegod.cli.rolling.restart import RollingRestart
 from diegod.cli.rolling.rules import UpgradeObstacle
 from diegod.cli.rolling.waiting import wait_until_stable
 from diegod.cli.terminal.errors import FAILED, CliError
-from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.drain import read_drain
 from diegod.deploy.waiting.drain_progress import Look
 from diegod.models.limits import DRAIN_DEADLINE_MS_MAX
+from diegod.status.workload_texts import instance_ref
 from diegod.v1.cell_pb2 import ControlCellRequest
 from diegod.views.brain_view import read_rows
 

@@ -9,16 +9,16 @@ import typer
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import CellOption, DomainOption, single, verb
-from diegod.deploy.texts import (
+from diegod.models.definitions.image_reference import without_digest
+from diegod.models.network.workload_names import name_of
+from diegod.specs.json_form import json_form
+from diegod.status.workload_texts import (
     instance_ref,
     instance_state,
     instances_in_order,
     port_mappings,
     task_result,
 )
-from diegod.models.definitions.image_reference import without_digest
-from diegod.models.network.workload_names import name_of
-from diegod.specs.json_form import json_form
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, PlacementNeeds, Task
 from diegod.views import records
 from diegod.views.tables import Column, RecordView

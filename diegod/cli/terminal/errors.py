@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from diegod.config.errors import ConfigError, ContextError
-from diegod.deploy.errors import as_deploy_error
+from diegod.models.deploy_errors import as_deploy_error
 from diegod.models.errors import DomainError, Reason
 from diegod.security.errors import SecurityError
 from diegod.world.text_files import TextError

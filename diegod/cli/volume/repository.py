@@ -11,8 +11,8 @@ from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.deploy.checks.capacity import fit_task
 from diegod.deploy.checks.definitions import admitted
-from diegod.deploy.errors import DeployError
 from diegod.deploy.waiting.task_status import failure_line
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.limits import NAME_BYTES_MAX

@@ -17,14 +17,14 @@ from diegod.deploy.compose.control import stop_services
 from diegod.deploy.compose.deployed import DeployedProject, deployed_project
 from diegod.deploy.compose.ordered_start import start_in_order
 from diegod.deploy.documents.lrps import store
-from diegod.deploy.errors import DeployError
 from diegod.deploy.git.following import follow_deployment
 from diegod.deploy.lookup.workloads import find_lrp
-from diegod.deploy.texts import instances_text, task_result
 from diegod.deploy.waiting.drain import DRAIN_DEADLINE_S, wait_until_empty
 from diegod.deploy.waiting.lrps import wait_until_up
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.dependencies import latest_instances
+from diegod.status.workload_texts import instances_text, task_result
 from diegod.v1.backup_pb2 import BackupProgress
 from diegod.v1.cell_pb2 import ControlCellRequest
 from diegod.v1.lrp_pb2 import ControlLrpRequest

@@ -12,9 +12,9 @@ from diegod.dashboard.actions.catalog import ACTIONS
 from diegod.dashboard.actions.declaration import ActionCall, ActionInput
 from diegod.dashboard.actions.requests import ActionRequest
 from diegod.dashboard.page_caller import PageCaller
-from diegod.deploy.errors import as_deploy_error
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
 from diegod.deploy.lookup.workloads import caller_domain
+from diegod.models.deploy_errors import as_deploy_error
 from diegod.models.errors import DomainError, Reason
 from diegod.world import Clock
 

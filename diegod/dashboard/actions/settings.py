@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from diegod.dashboard.actions.declaration import ActionCall, ActionInput, DashboardAction
 from diegod.deploy.apps.changes import change_variables
 from diegod.deploy.apps.host_names import add_host_name, remove_host_name
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app
 from diegod.deploy.secret_values import set_secret
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.validation.field_rules import environment_name
 from diegod.v1.app_pb2 import AppConfig

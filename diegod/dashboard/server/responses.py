@@ -7,7 +7,7 @@ from typing import Any
 
 from aiohttp import web
 
-from diegod.deploy.errors import as_deploy_error
+from diegod.models.deploy_errors import as_deploy_error
 from diegod.models.errors import DomainError, Reason
 
 #: The browser may run or display only our own files, and no text can become markup.

@@ -3,7 +3,7 @@
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.releasing import REASON_CHARS_MAX
 from diegod.deploy.apps.rollout import wait_for_lrps
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.lifecycle.releases import ReleaseState, release_result
 from diegod.v1.app_pb2 import Release
 

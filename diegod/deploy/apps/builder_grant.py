@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from diegod.deploy.apps.dockerfile import builder_obstacle, marked_cells
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.settings.grants import BUILDER
 from diegod.models.settings.keys import GRANTS

@@ -14,11 +14,11 @@ from diegod.deploy.apps.preparation import PreparedPush
 from diegod.deploy.apps.sizing import build_with_limit
 from diegod.deploy.apps.tasks import new_task_guid, run_task
 from diegod.deploy.checks.capacity import fit_task, image_cells
-from diegod.deploy.errors import DeployError
-from diegod.deploy.texts import failure_text
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.quantities import amount
 from diegod.specs.apps.bindings import with_databases
+from diegod.status.workload_texts import failure_text
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task

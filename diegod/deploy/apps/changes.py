@@ -13,9 +13,8 @@ from diegod.deploy.apps.rollout import store_lrp, wait_for_lrps
 from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.definitions import admitted
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app, find_process, process_type
-from diegod.deploy.texts import instances_text
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.autoscaling import policy_text
 from diegod.models.network.workload_names import name_of
@@ -24,6 +23,7 @@ from diegod.specs.apps.bindings import add_framework_variables
 from diegod.specs.apps.config import changed_variables, merge_environment, unset_variables
 from diegod.specs.apps.copy_values import record_own_variables
 from diegod.specs.apps.rollback import restored_config, rollback_effects, route_names
+from diegod.status.workload_texts import instances_text
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp

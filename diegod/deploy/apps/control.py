@@ -9,9 +9,9 @@ from diegod.deploy.apps.releasing import Deployment
 from diegod.deploy.apps.result import report_start_page
 from diegod.deploy.apps.rollout import control_lrp, wait_for_lrps
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app, find_process, processes
 from diegod.deploy.waiting.lrps import wait_until_gone
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.timestamps import seconds
 from diegod.v1.lrp_pb2 import ControlLrpRequest

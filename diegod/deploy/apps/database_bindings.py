@@ -13,7 +13,7 @@ from diegod.deploy.apps.rollout import remove_lrp
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.app_roles import revoke, roles_of
 from diegod.deploy.databases.records import StoredDatabase
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.apps import bindings
 from diegod.specs.apps.config import AppConfigError, changed_variables

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.records import find_database, list_databases
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.databases.names import is_valid_name
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.specs.apps.bindings import NO_BROKER, BindingRequest

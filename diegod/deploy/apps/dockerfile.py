@@ -20,9 +20,9 @@ from diegod.deploy.apps.sizing import build_with_limit
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import accepts_workloads, fit_task
 from diegod.deploy.checks.grants import settings_of
-from diegod.deploy.errors import DeployError
 from diegod.deploy.images.builder_choice import find_builder
 from diegod.models.definitions.backend_choice import backend_of
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.settings.grants import BUILDER
 from diegod.models.settings.keys import GRANTS

@@ -8,8 +8,8 @@ from diegod.contracts.builder import BuildError
 from diegod.deploy.apps.originals import as_copy
 from diegod.deploy.apps.preparation import PreparedPush, prepare_push
 from diegod.deploy.apps.targets import PushTarget
-from diegod.deploy.errors import DeployError
 from diegod.engines.builtin import DEFAULT_ENGINE
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.validation.release_rules import config_problems
 from diegod.specs.apps.bindings import NO_BROKER, BindingRequest, has_variable

@@ -12,8 +12,8 @@ from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.checks.route_warnings import warn_about_routes
-from diegod.deploy.errors import DeployError
 from diegod.models.definitions.repeated_fields import remove_where
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.network.host_names import hostname_problems, split_route
 from diegod.specs.apps.config import AppConfigError

@@ -17,9 +17,9 @@ from diegod.client import image_archives
 from diegod.client.file_layers import LayerEntry, entry_content
 from diegod.client.sources import SourceTree
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.deploy.images.build_process import run_builder
 from diegod.deploy.images.builders import BuildExtras, BuiltImage, build_command, platform_flags
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.v1.app_pb2 import BuildConfig
 from diegod.v1.record_pb2 import Cell

@@ -4,9 +4,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepDetail, StepStarted
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
 from diegod.v1.app_pb2 import AppConfig, Release

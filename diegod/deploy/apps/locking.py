@@ -10,9 +10,9 @@ from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.cluster_support import supported_format
 from diegod.deploy.checks.unsaved_data import report_unsaved_data
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app
 from diegod.deploy.lookup.workloads import caller_domain
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.specs.apps.definitions import has_own_image

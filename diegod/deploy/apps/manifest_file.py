@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from diegod.deploy.error_pages import read_error_page
-from diegod.deploy.errors import DeployError
 from diegod.models import limits
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.world.text_files import TextError, read_text
 

@@ -5,7 +5,7 @@ import unicodedata
 from pathlib import Path
 
 from diegod.deploy.apps.manifest_file import ManifestOptions
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.validation import name_rules
 

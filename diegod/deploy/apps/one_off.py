@@ -4,9 +4,9 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.sizing import process_memory
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app, find_process, processes, usable_release
 from diegod.models.definitions.repeated_fields import remove_where
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.apps.definitions import one_off_task
 from diegod.v1.definition_pb2 import TaskDefinition

@@ -30,7 +30,7 @@ from diegod.deploy.apps.source_root import (
     unused_workspace_notes,
 )
 from diegod.deploy.apps.targets import PushTarget
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.specs.apps.bindings import BindingRequest, apply_requests

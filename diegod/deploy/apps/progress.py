@@ -2,14 +2,14 @@
 
 from dataclasses import dataclass, field
 
-from diegod.deploy.texts import instance_ref, size_hint
-from diegod.deploy.waiting.progress import RolloutProgress, is_refused
-from diegod.deploy.waiting.result import WaitResult
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds
 from diegod.models.validation.field_rules import shortened
+from diegod.status.rollout.progress import RolloutProgress, is_refused
+from diegod.status.rollout.result import WaitResult
+from diegod.status.workload_texts import instance_ref, size_hint
 from diegod.v1.record_pb2 import ActualLrp, Change, Rollout
 
 _REASON_CHARS_MAX = 100

@@ -21,10 +21,10 @@ from diegod.deploy.apps.result import DeployedApp, finish_deployment
 from diegod.deploy.apps.source_identity import SourceIdentity, source_identity
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import usable_release
 from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.models.definitions.image_reference import from_flag
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.apps.bindings import BindingRequest, app_bindings
 from diegod.specs.apps.config import commands_of, process_of

@@ -15,8 +15,7 @@ from diegod.deploy.apps.tasks import new_task_guid, run_task
 from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.apps.volumes import check_file_locks, check_volumes, create_volumes
 from diegod.deploy.databases.lock_waits import lock_waits_reported
-from diegod.deploy.errors import DeployError, as_deploy_error
-from diegod.deploy.texts import failure_text
+from diegod.models.deploy_errors import DeployError, as_deploy_error
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.release_rules import config_problems
@@ -25,6 +24,7 @@ from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.definitions import has_own_image, lrp_definitions, release_task
 from diegod.specs.apps.live_release import runs_release
 from diegod.specs.apps.process_checks import has_default_checks, start_page_request
+from diegod.status.workload_texts import failure_text
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp

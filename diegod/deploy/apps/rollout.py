@@ -10,18 +10,18 @@ from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.progress import ReleaseProgress
 from diegod.deploy.apps.sampling import sample_app
 from diegod.deploy.checks.route_warnings import warn_about_routes
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import WorkloadReady
 from diegod.deploy.lookup.apps import process_type
-from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.lrps import follow_rollout
 from diegod.deploy.waiting.pulls import pulls_reported
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.lifecycle.retirement import writes_volume
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.field_rules import shortened
 from diegod.specs.apps.config import process_of
+from diegod.status.workload_texts import instance_ref
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp

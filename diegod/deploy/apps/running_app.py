@@ -3,8 +3,8 @@
 from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.urls import app_ingress
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app, processes
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.specs.apps.export_inputs import RunningApp

@@ -4,8 +4,8 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.validation.release_rules import schedule_problems
 from diegod.v1.record_pb2 import AppSchedule, TaskSchedule

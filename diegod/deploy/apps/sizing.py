@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 from diegod.builders.staging import DEFAULT_MEMORY_MB
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.checks import capacity
-from diegod.deploy.errors import DeployError
 from diegod.models.definitions.actions import memory_mb
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.retirement import starts_first
 from diegod.models.network.workload_names import name_of

@@ -10,7 +10,7 @@ from diegod.client.sources.tree import is_java_archive
 from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.naming import directory_app_name, valid_app_name
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.apps.bindings import BindingRequest
 from diegod.specs.apps.config import AppConfigError

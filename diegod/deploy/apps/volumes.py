@@ -7,9 +7,9 @@ from copy import deepcopy
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.documents.volume_placement import place_volumes_together
 from diegod.deploy.documents.volumes import store_volume, stored_volumes
-from diegod.deploy.errors import DeployError
 from diegod.models.definitions.file_locks import LockCheck, Writer, lrp_writer, schedule_writers
 from diegod.models.definitions.rows import lrp_row, task_row
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
 from diegod.specs.volume_groups import split_groups

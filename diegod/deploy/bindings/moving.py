@@ -14,7 +14,7 @@ from diegod.deploy.databases.bound_apps import (
 )
 from diegod.deploy.databases.programs import require_read_only_roles, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
-from diegod.deploy.errors import DeployError, as_deploy_error
+from diegod.models.deploy_errors import DeployError, as_deploy_error
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.apps.bindings import rename_secret
 from diegod.specs.databases.binding_values import url_key

@@ -17,11 +17,11 @@ from diegod.deploy.databases.bound_apps import stored_bindings
 from diegod.deploy.databases.creation import new_password
 from diegod.deploy.databases.programs import require_current_tools, run_in_server, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database, record_operation
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lrp_control import roll
 from diegod.models.databases.names import WRITER_PREFIX
 from diegod.models.databases.servers import tool_command
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.specs.databases.credentials import Binding, binding_keys

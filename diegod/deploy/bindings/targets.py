@@ -9,9 +9,9 @@ from diegod.deploy.bindings.workloads import bind_workloads, change_workloads, s
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.app_roles import revoke, roles_of
 from diegod.deploy.databases.records import StoredDatabase, find_database
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models.databases.names import WRITER_PREFIX
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.limits import NAME_BYTES_MAX

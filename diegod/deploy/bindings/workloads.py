@@ -10,8 +10,8 @@ from diegod.deploy.databases.bound_apps import binding_secret_keys
 from diegod.deploy.databases.reachability import tunnel_warning
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.documents.kinds import apply_one
-from diegod.deploy.errors import DeployError
 from diegod.deploy.waiting.workloads import wait_for_workloads
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.specs.apps.bindings import own_variables_note

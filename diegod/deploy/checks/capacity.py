@@ -7,10 +7,10 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from diegod.deploy.errors import DeployError
 from diegod.models.cluster.quotas import use_of
 from diegod.models.definitions.actions import disk_mb, memory_mb
 from diegod.models.definitions.resource_limits import Definition
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.git.branches import TASK_PREFIX
 from diegod.v1.cell_pb2 import CellStatus

@@ -6,10 +6,10 @@ A BBS of the previous release would store the new fields and ignore them, so the
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models.definitions.features import SCOPED_NAMES
 from diegod.models.definitions.field_formats import format_problem, newer_fields
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import guid_of
 from diegod.models.validation.admission import Definition, Work

@@ -1,6 +1,6 @@
 """Validates a definition before it is sent."""
 
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.validation import admission
 from diegod.models.validation.admission import Definition

@@ -5,11 +5,11 @@ from copy import deepcopy
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from diegod.deploy.errors import DeployError
 from diegod.models.definitions.backend_choice import provides
 from diegod.models.definitions.constraints import attributes_of, parse_constraint
 from diegod.models.definitions.rows import lrp_row, schedule_row, task_row
 from diegod.models.definitions.volume_locations import VolumeNeed, place_of
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.settings.grants import Grant

@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from copy import deepcopy
 
-from diegod.deploy.texts import instances_text
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.network.routes import claims
 from diegod.models.validation.defaults import fill_defaults
 from diegod.specs.definition_diff import differences
+from diegod.status.workload_texts import instances_text
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp
 

@@ -16,8 +16,8 @@ from diegod.deploy.compose.deployed import (
 )
 from diegod.deploy.compose.ordered_start import start_in_order
 from diegod.deploy.compose.service_graph import ServiceGraph
-from diegod.deploy.errors import DeployError
 from diegod.deploy.waiting.lrps import wait_until_gone
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.specs.compose.files.model import ComposeModel

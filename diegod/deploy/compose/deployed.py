@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from diegod.deploy.caller import Caller
 from diegod.deploy.compose.selected_project import loaded_model
 from diegod.deploy.compose.service_graph import ServiceGraph
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.did_you_mean import unknown
 from diegod.specs.compose.conversion_report import Conversion

@@ -57,11 +57,11 @@ from diegod.deploy.documents.bindings import add_bindings
 from diegod.deploy.documents.kinds import ordered, plans_of
 from diegod.deploy.documents.plan_texts import plan_lines
 from diegod.deploy.documents.volumes import store_volume
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import DeployEvent, DocumentStored
 from diegod.deploy.images.builders import BuiltImage
 from diegod.deploy.waiting.addresses import report_urls, url_reads
 from diegod.deploy.waiting.workloads import wait_for_workloads
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
 from diegod.specs.apply_order import Document, ref_of

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport, FieldConversion

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.compose.deployed import deployed_project, service_of
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.instance_health import has_crashed, passes_status_check
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp

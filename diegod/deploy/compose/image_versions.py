@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 from diegod.deploy.caller import Caller
 from diegod.deploy.compose.deployed import deployed_project, service_of
 from diegod.deploy.compose.jobs import last_job_image
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import stored_lrp
 from diegod.models.definitions.image_owners import digest_of, visible_names
 from diegod.models.definitions.image_reference import (
@@ -22,6 +21,7 @@ from diegod.models.definitions.image_reference import (
     needs_resolving,
     with_digest,
 )
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.compose.builds import pull_policy
 from diegod.specs.compose.project import ComposeProject

@@ -10,9 +10,9 @@ from copy import deepcopy
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none, stored_lrp
 from diegod.models.definitions.image_reference import is_same_image, needs_resolving
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.dependencies import has_completed, initial_dependencies
 from diegod.models.network.workload_names import name_of

@@ -8,7 +8,7 @@ from collections.abc import Collection
 
 from diegod.deploy.compose.deployed import DeployedProject, service_of
 from diegod.deploy.compose.jobs import job_name_of
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation import field_rules

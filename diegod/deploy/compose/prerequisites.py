@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.grants import MissingGrants
 from diegod.deploy.compose.storage.volume_steps import create_volumes
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.settings.keys import GRANTS
 from diegod.specs.compose.project import ComposeProject

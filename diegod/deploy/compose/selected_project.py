@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.compose.compatibility.earlier_names import keep_earlier_names
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.compose.configs import secret_name
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport

@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from diegod.deploy.waiting.progress import RolloutProgress
 from diegod.specs.plan import Plan
+from diegod.status.rollout.progress import RolloutProgress
 from diegod.v1.lrp_pb2 import GetLrpReply
 from diegod.v1.record_pb2 import Change, DesiredLrp
 from diegod.world.concurrent_calls import ConcurrentCalls

@@ -13,12 +13,12 @@ from diegod.deploy.databases.bound_apps import binding_secret_keys, stored_bindi
 from diegod.deploy.databases.creation import new_password
 from diegod.deploy.databases.programs import require_read_only_roles, run_in_server, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.apps import usable_release
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models import limits
 from diegod.models.databases.servers import tool_command
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.apps.bindings import used_bindings
 from diegod.specs.databases.binding_values import scheme_of

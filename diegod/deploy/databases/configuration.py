@@ -8,8 +8,8 @@ from diegod.database_tools.configuration_variables import parse_settings, settin
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.programs import has_current_tools, is_running, run_in_server
 from diegod.deploy.databases.records import StoredDatabase
-from diegod.deploy.errors import DeployError
 from diegod.models.databases.servers import tool_command
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.specs.databases.configuration import configuration_problems, merged_configuration

@@ -15,12 +15,12 @@ from diegod.deploy.databases.programs import (
     running_server,
 )
 from diegod.deploy.databases.records import StoredDatabase
-from diegod.deploy.errors import DeployError
 from diegod.deploy.forwarding.relay import PortForwarder
 from diegod.deploy.forwarding.target import ForwardTarget
 from diegod.deploy.waiting.task_follower import cancel_all
 from diegod.deploy.waiting.task_result import last_lines
 from diegod.models.databases.servers import tool_command
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import ActualLrp
 

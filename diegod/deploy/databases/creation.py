@@ -33,12 +33,12 @@ from diegod.deploy.databases.repositories import (
     validate_repository,
 )
 from diegod.deploy.databases.server import server_memory_mb, start_server
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.engines.builtin import DEFAULT_ENGINE
 from diegod.engines.registry import engine_named, installed_engines, why_missing
 from diegod.models.databases.names import NAME_RULE, is_valid_name, secret_name
 from diegod.models.definitions.volume_locations import intact_directories
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.specs.databases.definitions import CONSOLE_KEY

@@ -15,8 +15,8 @@ from diegod.database_tools.dump_packing import DIRECTORY_FIX, HEAD_BYTES
 from diegod.database_tools.pipes import frame
 from diegod.database_tools.system import DatabaseToolError
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import UploadProgress
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.quantities import amount

@@ -8,11 +8,11 @@ from diegod.builders.database_image import image_task
 from diegod.contracts.builder import BuildError
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task, image_cells
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.builds import usable_build
 from diegod.deploy.waiting.pulls import pulls_reported
 from diegod.deploy.waiting.task_result import await_task
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.databases.engine import ManagedEngine
 from diegod.v1.database_pb2 import DatabaseImage

@@ -32,19 +32,19 @@ from diegod.deploy.databases.dump_upload import DumpUpload, open_dump
 from diegod.deploy.databases.programs import running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
 from diegod.deploy.databases.removal import remove_database
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import UploadProgress
 from diegod.deploy.lookup.workloads import or_none
-from diegod.deploy.texts import failure_text
 from diegod.deploy.waiting.task_follower import TaskFollower, cancel_all
 from diegod.deploy.waiting.task_result import last_lines
 from diegod.engines.registry import installed_engines
 from diegod.models.databases.servers import tool_command
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.limits import MINUTE_MS
 from diegod.specs.databases.definitions import CONSOLE_KEY, tool_task
 from diegod.specs.databases.tool_bundle import mount_plugin_tools
+from diegod.status.workload_texts import failure_text
 from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task

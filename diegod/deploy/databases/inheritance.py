@@ -11,7 +11,7 @@ from diegod.deploy.databases.member_machines import require_bbs_majority, requir
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.replication import member_memory_mb, wants_members
 from diegod.deploy.databases.server import server_memory_mb
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.specs.databases.configuration import merged_configuration
 from diegod.v1.database_pb2 import DatabaseOperation
 

@@ -14,11 +14,11 @@ from diegod.deploy.checks.capacity import (
 )
 from diegod.deploy.databases.reachability import tunnel_warning
 from diegod.deploy.databases.records import StoredDatabase
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.databases.members import share_machine
 from diegod.models.definitions.constraints import attributes_of, parse_constraint
 from diegod.models.definitions.features import DATABASE_MEMBERS, missing_features_reason
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.status.quorum import cells_needed_for_quorum

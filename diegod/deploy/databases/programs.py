@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from diegod.deploy.databases.records import StoredDatabase
-from diegod.deploy.errors import DeployError
 from diegod.deploy.waiting.task_result import last_lines
 from diegod.models.databases.failovers import primary_of
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import ActualLrp
 

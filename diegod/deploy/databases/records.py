@@ -6,7 +6,6 @@ from copy import deepcopy
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.engines.registry import engine_of, why_missing
 from diegod.models.databases.names import PREFIX, volume_name
@@ -18,6 +17,7 @@ from diegod.models.databases.records import (
     set_configuration,
 )
 from diegod.models.databases.servers import is_server
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.hints.printable import one_line

@@ -10,9 +10,9 @@ from diegod.deploy.databases.records import StoredDatabase, record_operation
 from diegod.deploy.databases.trials import remove_restores
 from diegod.deploy.databases.valkey_repair import save_transactions
 from diegod.deploy.documents.volumes import remove_volumes
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.waiting.lrps import wait_until_gone
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.v1.database_pb2 import DatabaseOperation
 

@@ -19,12 +19,12 @@ from diegod.deploy.databases.records import (
 )
 from diegod.deploy.databases.server import derive_parts, start_server
 from diegod.deploy.databases.trials import schedule_trial
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.waiting.task_result import await_task
 from diegod.models.databases.names import trial_name
 from diegod.models.databases.servers import tool_command
 from diegod.models.definitions.volume_locations import intact_directories
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.replication.directories import is_replicated
 from diegod.models.validation.admission import problems

@@ -9,11 +9,11 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task, image_cells
 from diegod.deploy.databases.programs import discard_task, run_in_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.deploy.waiting.task_result import await_task
 from diegod.models.databases.servers import tool_command
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.databases.definitions import tool_task
 from diegod.specs.databases.engine import ManagedEngine

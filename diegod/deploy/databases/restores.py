@@ -31,11 +31,11 @@ from diegod.deploy.databases.repositories import (
 from diegod.deploy.databases.server import start_server
 from diegod.deploy.databases.trials import remove_restores
 from diegod.deploy.databases.updates import update_database
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.waiting.task_result import await_task
 from diegod.models.databases.servers import tool_command
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.replication.directories import is_replicated

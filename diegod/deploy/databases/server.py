@@ -15,9 +15,9 @@ from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.databases.trials import schedule_trial
 from diegod.deploy.databases.valkey_repair import save_transactions
 from diegod.deploy.documents.lrps import store
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.deploy.waiting.workloads import wait_for_workloads
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.databases.engine import ManagedEngine
 from diegod.specs.databases.parts import DatabaseParts, database_parts

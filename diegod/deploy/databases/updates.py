@@ -30,8 +30,8 @@ from diegod.deploy.databases.repositories import (
     validate_repository,
 )
 from diegod.deploy.databases.server import server_memory_mb, start_server
-from diegod.deploy.errors import DeployError
 from diegod.models.definitions.features import DATABASE_MEMBER_TAG
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.databases.engine import ManagedEngine
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION

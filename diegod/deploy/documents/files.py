@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.validation.admission import Definition
 from diegod.specs.apply_order import DocumentKey, key_of

@@ -9,9 +9,9 @@ from diegod.deploy.checks.cluster_support import check_format, name_conflict
 from diegod.deploy.documents.lrp_plans import lrp_plan_of
 from diegod.deploy.documents.lrps import store
 from diegod.deploy.documents.volumes import store_volume, stored_volumes
-from diegod.deploy.errors import DeployError, as_deploy_error
 from diegod.deploy.events import DocumentStored
 from diegod.deploy.lookup.workloads import stored_task
+from diegod.models.deploy_errors import DeployError, as_deploy_error
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.allow_rules import access_change_of
 from diegod.models.network.workload_names import name_of, set_identity

@@ -5,10 +5,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from diegod.deploy.checks.cluster_support import check_format, name_conflict
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import stored_lrp
 from diegod.models.definitions.image_reference import is_same_image
 from diegod.models.definitions.in_place import changed_in_place
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.network.route_options import keep_redirects
 from diegod.models.network.routes import new_route_problems

@@ -5,13 +5,13 @@ from typing import TYPE_CHECKING
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.cluster_support import check_format
 from diegod.deploy.checks.route_warnings import warn_about_routes
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import DocumentStored
 from diegod.deploy.lookup.workloads import stored_lrp
-from diegod.deploy.texts import instances_text
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.traffic_rules import lost_moved_routes
 from diegod.models.network.workload_names import name_of
+from diegod.status.workload_texts import instances_text
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply
 from diegod.v1.record_pb2 import DesiredLrp

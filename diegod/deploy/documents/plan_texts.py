@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator, Sequence
 
-from diegod.deploy.texts import instances_text
 from diegod.specs.compose.networking.route_tags import ROUTES_TAG
 from diegod.specs.plan import Action, InstanceStep, Plan, PlanStep
+from diegod.status.workload_texts import instances_text
 
 
 def plan_lines(plan: Plan) -> Iterator[str]:

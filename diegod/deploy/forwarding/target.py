@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.v1.record_pb2 import ActualLrp, Task
 

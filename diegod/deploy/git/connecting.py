@@ -12,11 +12,11 @@ from diegod.deploy.apps.preflight import check_cells_run_images
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.app_roles import grant_role
 from diegod.deploy.databases.records import find_database
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.git.host_keys import fingerprint, scan_host_keys
 from diegod.deploy.git.poller import remove_unused_poller, start_poller
 from diegod.deploy.lookup.workloads import or_none
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.git.remotes import git_server
 from diegod.specs.apps.bindings import BindingRequest

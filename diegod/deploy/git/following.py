@@ -5,10 +5,10 @@ from codecs import getincrementaldecoder
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import BuildOutput
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.waiting.task_follower import TaskFollower
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.git.branches import find_branch, is_due, running_deployment
 from diegod.v1.git_pb2 import GitDeployment, GitReply

@@ -5,7 +5,7 @@ import re
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.git.remotes import GitServer
 from diegod.models.hints.printable import one_line

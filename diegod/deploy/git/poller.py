@@ -13,7 +13,6 @@ from diegod.client.file_layers import PackingError, pack_layer
 from diegod.contracts.builder import BuildError
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task, image_cells
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.git.runner_source import (
     client_plugins,
@@ -29,6 +28,7 @@ from diegod.deploy.waiting.task_result import await_task
 from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.definitions.features import GIT_VERSION_TAG
 from diegod.models.definitions.repeated_fields import remove_where
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.git.branches import POLLER
 from diegod.models.network.workload_names import name_of

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 from diegod.deploy.apps.builder_grant import GrantConsent, offer_builder
 from diegod.deploy.apps.urls import default_hostname
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.models.cluster.quotas import preview_budget_mb
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.git.remotes import preview_problems
 from diegod.models.limits import DAY_MS

@@ -5,8 +5,8 @@ from pathlib import Path
 from subprocess import PIPE, STDOUT
 
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import BuildOutput
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.world.async_programs import StartedProgram, running_program
 from diegod.world.programs import ProgramTimeoutError, Silence

@@ -16,10 +16,10 @@ from diegod.client.sources.docker_context import context_without_secrets
 from diegod.client.sources.ignore_files import DOCKERIGNORE
 from diegod.client.sources.notes import Topic, list_paths
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.deploy.images.build_process import run_builder
 from diegod.deploy.images.builder_choice import BUILDAH, DOCKER, find_builder, runtime_options
 from diegod.models import limits
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.v1.record_pb2 import Cell
 from diegod.world.programs import run_program

@@ -9,15 +9,15 @@ from typing import IO, TYPE_CHECKING
 from diegod.client import image_archives
 from diegod.client.image_archives import ArchivedImage, ArchiveError
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import UploadProgress
 from diegod.deploy.images.build_process import run_builder
 from diegod.deploy.images.builders import BuiltImage
-from diegod.deploy.texts import short_name
 from diegod.models.definitions.image_owners import owners_of
 from diegod.models.definitions.image_reference import full_name
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.status.images import kept_where
+from diegod.status.workload_texts import short_name
 from diegod.v1.imported_image_pb2 import ImportedImage
 
 if TYPE_CHECKING:

@@ -12,11 +12,11 @@ from diegod.deploy.logs.previous import earlier_of
 from diegod.deploy.logs.selection import LogSelection
 from diegod.deploy.logs.sources import WorkloadLogs
 from diegod.deploy.lookup.workloads import or_none
-from diegod.deploy.texts import instances_in_order
 from diegod.models import limits
 from diegod.models.logs.owners import log_owner
 from diegod.models.logs.period import ALL_TIME, LogPeriod
 from diegod.models.timestamps import nanoseconds
+from diegod.status.workload_texts import instances_in_order
 from diegod.v1.record_pb2 import ActualLrp, Task
 from diegod.v1.stream_pb2 import ListLogsReply, RetainedLog
 

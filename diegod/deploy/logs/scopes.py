@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from diegod.deploy.lookup.apps import process_type
-from diegod.deploy.texts import instance_ref
+from diegod.status.workload_texts import instance_ref
 from diegod.v1.event_pb2 import WatchRequest
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp
 

@@ -4,10 +4,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from diegod.deploy.errors import DeployError
 from diegod.deploy.logs.scopes import AppScope, LogScope, LrpScope
 from diegod.deploy.lookup.apps import process_type
 from diegod.deploy.lookup.workloads import or_none
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
 from diegod.v1.app_pb2 import GetAppReply

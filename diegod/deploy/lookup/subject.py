@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.refs import chosen, not_found, split_instance
 from diegod.deploy.lookup.workloads import (
     caller_domain,
@@ -17,6 +16,7 @@ from diegod.deploy.lookup.workloads import (
     references,
     reject_missing_element,
 )
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.v1.cell_pb2 import CellStatus

@@ -8,11 +8,11 @@ finds its record in any domain, as existing scripts expect.
 from collections.abc import Awaitable, Iterable
 from typing import TYPE_CHECKING, TypeVar
 
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.refs import chosen, named
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
 from diegod.models.arrays.elements import split_element_name
 from diegod.models.arrays.indexes import parse_indexes
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.lifecycle.dependencies import has_completed

@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, NoReturn, TypeVar
 
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.dependencies import AwaitedDependency, DependencyReader, has_unplaced
-from diegod.deploy.texts import task_result
-from diegod.deploy.waiting.progress import PLACEMENT_PATIENCE_S, is_refused
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.lifecycle.dependencies import DependencyState
+from diegod.status.rollout.progress import PLACEMENT_PATIENCE_S, is_refused
+from diegod.status.workload_texts import task_result
 from diegod.v1.lrp_pb2 import GetLrpReply
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Rollout, Task
 

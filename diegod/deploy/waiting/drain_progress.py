@@ -6,8 +6,6 @@ Pure. Polling the cluster belongs in `drain.py`.
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 
-from diegod.deploy.texts import instance_ref
-from diegod.deploy.waiting.result import WaitResult
 from diegod.models.databases.members import is_database_member
 from diegod.models.definitions.volume_locations import volume_needs
 from diegod.models.errors import Reason
@@ -15,6 +13,8 @@ from diegod.models.quantities import age
 from diegod.models.settings.grants import TIME_ZONE_FILES
 from diegod.models.timestamps import seconds
 from diegod.specs.volume_backups import name_of
+from diegod.status.rollout.result import WaitResult
+from diegod.status.workload_texts import instance_ref
 from diegod.v1.cell_pb2 import CellStatus
 from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from diegod.v1.record_pb2 import ActualLrp, Cell, Task, Volume, VolumeFolder

@@ -7,15 +7,15 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.deploy.events import WorkloadReady, WorkloadStatus
 from diegod.deploy.waiting.dependencies import DependencyWait, failure_text
-from diegod.deploy.waiting.progress import PLACEMENT_PATIENCE_S, is_refused
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.dependencies import has_completed
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs.apply_order import Document
+from diegod.status.rollout.progress import PLACEMENT_PATIENCE_S, is_refused
 from diegod.v1.definition_pb2 import Dependency, LrpDefinition, TaskDefinition
 from diegod.v1.record_pb2 import Task
 

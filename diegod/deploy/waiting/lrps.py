@@ -12,13 +12,13 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.checks.limits import warn_of_unenforced_limit
 from diegod.deploy.events import InstanceProgress, WorkloadReady, WorkloadStatus
 from diegod.deploy.lookup.dependencies import has_unplaced
-from diegod.deploy.texts import instances_text
 from diegod.deploy.waiting.dependencies import DependencyWait
-from diegod.deploy.waiting.progress import InstanceReplaced, RolloutProgress
 from diegod.deploy.waiting.removal import LrpRemoval
-from diegod.deploy.waiting.result import WaitResult
 from diegod.deploy.waiting.slow_instances import SlowInstances
 from diegod.models.network.workload_names import name_of
+from diegod.status.rollout.progress import InstanceReplaced, RolloutProgress
+from diegod.status.rollout.result import WaitResult
+from diegod.status.workload_texts import instances_text
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.event_pb2 import WatchReply
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp

@@ -2,10 +2,10 @@
 
 from dataclasses import dataclass, field
 
-from diegod.deploy.texts import instance_ref
-from diegod.deploy.waiting.result import WaitResult
 from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
+from diegod.status.rollout.result import WaitResult
+from diegod.status.workload_texts import instance_ref
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp
 
 

@@ -2,11 +2,11 @@
 
 from dataclasses import dataclass, field
 
-from diegod.deploy.texts import instance_ref
 from diegod.models.databases.names import volume_name
 from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.lifecycle.listening import listening_problem, missing_ports
 from diegod.models.network.workload_names import name_of
+from diegod.status.workload_texts import instance_ref
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Rollout
 
 REPORT_EVERY_S = 10.0

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.limits import warn_of_unenforced_limit
-from diegod.deploy.texts import size_hint
 from diegod.models.errors import DomainError, Reason
+from diegod.status.workload_texts import size_hint
 from diegod.v1.record_pb2 import Task
 
 if TYPE_CHECKING:

@@ -4,11 +4,11 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
-from diegod.deploy.texts import failure_text
 from diegod.deploy.waiting.task_follower import TaskFollower
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
+from diegod.status.workload_texts import failure_text
 from diegod.v1.record_pb2 import Task
 
 if TYPE_CHECKING:

@@ -1,6 +1,6 @@
 """Describes a task's outcome. Pure."""
 
-from diegod.deploy.texts import has_own_status
+from diegod.status.workload_texts import has_own_status
 from diegod.v1.record_pb2 import Task
 
 

@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from diegod.deploy.errors import DeployError
 from diegod.models.definitions.volume_locations import intact_directories
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.status.replicas import highest_lag_ms, used_mb
 from diegod.v1.record_pb2 import Volume, VolumeFolder

@@ -5,11 +5,11 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, TypeVar
 
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
 from diegod.deploy.waiting.dependencies import DependencyWait
 from diegod.deploy.waiting.jobs import DeployedJob, wait_for_job
 from diegod.deploy.waiting.lrps import wait_until_up
 from diegod.deploy.waiting.pulls import pulls_reported
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError
 from diegod.v1.record_pb2 import DesiredLrp
 

@@ -15,12 +15,12 @@ from diegod.deploy.apps.dry_run import plan_push
 from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.preparation import prepare_push
 from diegod.deploy.apps.targets import PushTarget, push_targets
-from diegod.deploy.errors import DeployError
 from diegod.engines.postgres import POSTGRES
 from diegod.engines.registry import engine_named
 from diegod.engines.valkey import VALKEY
 from diegod.models import limits
 from diegod.models.databases.names import binding_secret
+from diegod.models.deploy_errors import DeployError
 from diegod.specs.apps.bindings import (
     BindingRequest,
     add_binding,

@@ -15,8 +15,8 @@ from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.preparation import prepare_push
 from diegod.deploy.apps.source_root import find_workspace
 from diegod.deploy.apps.targets import PushTarget, push_targets
-from diegod.deploy.errors import DeployError
 from diegod.git_runner.job import wider_source
+from diegod.models.deploy_errors import DeployError
 from diegod.testing.memory_source import MemorySource
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.git_pb2 import GitJob

@@ -9,7 +9,7 @@ from diegod.client import Client
 from diegod.client.connect import Connection
 from diegod.deploy.apps.sizing import build_with_limit
 from diegod.deploy.checks.capacity import fit_task
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.v1.app_pb2 import BuildConfig
 from diegod.v1.cell_pb2 import CellStatus

@@ -7,8 +7,8 @@ from diegod.deploy.databases.member_machines import (
     reject_single_machine_volumes,
 )
 from diegod.deploy.databases.records import StoredDatabase
-from diegod.deploy.errors import DeployError
 from diegod.engines.postgres import POSTGRES
+from diegod.models.deploy_errors import DeployError
 from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import Placement
 from diegod.v1.record_pb2 import Cell, DesiredLrp, Volume

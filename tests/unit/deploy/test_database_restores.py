@@ -5,8 +5,8 @@ import pytest
 from diegod.database_tools.layout import REPOSITORY_KEY
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.restores import _mounts_source
-from diegod.deploy.errors import DeployError
 from diegod.engines.postgres import POSTGRES
+from diegod.models.deploy_errors import DeployError
 from diegod.v1.database_pb2 import Database
 from diegod.v1.secret_pb2 import Secret
 from diegod.v1.volume_pb2 import VolumeStatus

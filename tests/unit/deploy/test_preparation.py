@@ -12,7 +12,7 @@ from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.naming import app_name
 from diegod.deploy.apps.preparation import prepare_push
 from diegod.deploy.apps.targets import PushTarget, push_targets
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.v1.app_pb2 import AppConfig, Release
 
 TWO_APPS = "applications:\n- {name: api, path: server}\n- {name: ui, docker: {image: nginx}}"

@@ -2,15 +2,15 @@
 
 import pytest
 
-from diegod.deploy.waiting.progress import (
+from diegod.deploy.waiting.removal import LrpRemoval
+from diegod.models.errors import Reason
+from diegod.status.rollout.progress import (
     PLACEMENT_PATIENCE_S,
     SETTLING_S,
     InstanceReplaced,
     RolloutProgress,
 )
-from diegod.deploy.waiting.removal import LrpRemoval
-from diegod.deploy.waiting.result import WaitResult
-from diegod.models.errors import Reason
+from diegod.status.rollout.result import WaitResult
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, PlacementObstacle, Rollout
 from tests.unit.cli.records import an_instance, an_lrp_row

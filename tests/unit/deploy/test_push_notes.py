@@ -9,7 +9,7 @@ import pytest
 
 from diegod.deploy.apps.preparation import PreparedPush, prepare_push
 from diegod.deploy.apps.targets import PushTarget
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.v1.app_pb2 import AppConfig, Release
 from tests.unit.builders.plans import package_json
 from tests.unit.client.sources.trees import git, write_files

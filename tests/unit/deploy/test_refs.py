@@ -3,8 +3,8 @@
 import pytest
 
 from diegod.cli.terminal.errors import status_of
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.refs import chosen, named
+from diegod.models.deploy_errors import DeployError
 
 MADE = [
     "task-3fa91200beef",

@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from diegod.deploy.compose.deployed import deployed_project, is_active, service_of
-from diegod.deploy.errors import DeployError
 from diegod.models.definitions.image_reference import is_same_image
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.compose.project import ComposeProject
 from diegod.specs.compose.restarts import is_one_shot

@@ -16,9 +16,9 @@ from diegod.client.sources.notes import list_paths
 from diegod.client.sources.secret_files import is_own_secret_file
 from diegod.deploy.caller import Caller
 from diegod.deploy.compose.selected_project import check_errors
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import present
 from diegod.models.definitions.file_layers import DATABASE_MARKERS, ROOT, layer_references
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.validation.admission import Work
 from diegod.models.validation.mount_rules import clean_path, volume_mounts

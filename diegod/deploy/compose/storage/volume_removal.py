@@ -12,7 +12,7 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.compose.deployed import DeployedProject
 from diegod.deploy.compose.selected_project import check_errors
 from diegod.deploy.documents import volumes
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.compose.files.model import ComposeModel
 from diegod.specs.compose.storage.declared_volumes import DeclaredVolumes, declared_volumes

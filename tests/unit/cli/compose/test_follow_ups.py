@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from diegod.config import contexts
-from diegod.deploy.waiting.progress import RolloutProgress
 from diegod.models.errors import DomainError, Reason
+from diegod.status.rollout.progress import RolloutProgress
 from diegod.v1.record_pb2 import DesiredLrp
 from tests.unit.cli.compose.test_home_server import MEDIA, _one_cell  # noqa: F401
 from tests.unit.cli.compose.test_up import shop  # noqa: F401 - a fixture

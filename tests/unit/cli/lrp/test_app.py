@@ -2,7 +2,7 @@
 
 import pytest
 
-from diegod.deploy.waiting import progress
+from diegod.status.rollout import progress
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.event_pb2 import StoryReply, WatchReply
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressRouter

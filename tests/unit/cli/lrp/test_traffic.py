@@ -5,9 +5,9 @@ import shlex
 import pytest
 
 from diegod.cli.terminal.errors import REFUSED, USAGE
-from diegod.deploy.waiting.canary_texts import split_text
 from diegod.models.network.routes import claims
 from diegod.models.validation.admission import fill_defaults, lrp_row
+from diegod.status.rollout.canary_texts import split_text
 from diegod.v1.cluster_pb2 import GetBbsStatusReply
 from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
 from diegod.v1.ingress_pb2 import GetIngressReply

@@ -7,8 +7,8 @@ import pytest
 from diegod.cli.terminal.errors import status_of
 from diegod.client import Client
 from diegod.client.connect import Connection
-from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.subject import Subject, find
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.cell_pb2 import GetCellReply, ListCellsReply
 from diegod.v1.lrp_pb2 import ListLrpsReply

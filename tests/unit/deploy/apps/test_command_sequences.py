@@ -21,14 +21,14 @@ from diegod.client.images import ClusterImages
 from diegod.deploy.apps import changes, control, database_bindings, host_names, pushing, rollout
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.caller import Caller
-from diegod.deploy.errors import DeployError
-from diegod.deploy.waiting.result import WaitResult
 from diegod.engines.postgres import POSTGRES
 from diegod.models.databases.names import binding_secret
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.rpc.methods.cluster import ClusterApi, IngressApi
 from diegod.specs.apps.bindings import BindingRequest
 from diegod.specs.apps.memory import APP_MEMORY_MB
+from diegod.status.rollout.result import WaitResult
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.lrp_pb2 import ControlLrpRequest

@@ -13,7 +13,7 @@ from diegod.deploy.apps.dry_run import plan_push
 from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.pushing import PushOptions, push_app
 from diegod.deploy.apps.targets import push_targets
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.sdk import AsyncCluster
 from diegod.specs.apps.copy_access import CLOSED
 from diegod.v1.app_pb2 import AppConfig, GitCommit

@@ -7,7 +7,7 @@ import pytest
 from diegod.cli.terminal.session import Session
 from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.targets import push_targets
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.specs.apps.manifest import read_manifest
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.v1.app_pb2 import AppConfig

@@ -12,10 +12,10 @@ from diegod.database_tools.configuration_variables import (
     settings_text,
 )
 from diegod.deploy.databases.configuration import require_member_settings
-from diegod.deploy.errors import DeployError
 from diegod.engines.postgres import POSTGRES
 from diegod.engines.registry import engine_of
 from diegod.engines.valkey import VALKEY
+from diegod.models.deploy_errors import DeployError
 from diegod.specs.databases.configuration import configuration_problems, merged_configuration
 from diegod.v1.database_pb2 import Database
 

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from diegod.deploy.errors import DeployError
+from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 
 

@@ -1,6 +1,6 @@
 """Tracks an LRP's instances as they start, and decides when the wait succeeds or fails. Pure.
 
-The caller passes the time. Does not belong here: watching and reporting (`lrps.py`).
+The caller passes the time. Does not belong here: watching and reporting (`deploy.waiting.lrps`).
 
 A first version is up once its instances have run for a moment, because without a health check
 even a command that fails immediately is briefly RUNNING. An update is up when the brain reports it
@@ -9,9 +9,6 @@ as done: only the brain knows how long instances must be healthy, and whether it
 
 from dataclasses import dataclass, field
 
-from diegod.deploy.texts import instance_ref, instance_state, port_mappings, size_hint
-from diegod.deploy.waiting.canary_texts import share_text
-from diegod.deploy.waiting.result import WaitResult
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.instance_health import EXITED, has_crashed
 from diegod.models.lifecycle.listening import listening_problem
@@ -20,6 +17,9 @@ from diegod.models.lifecycle.retirement import starts_first
 from diegod.models.lifecycle.standbys import are_all_standbys, is_ready_or_standby
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
+from diegod.status.rollout.canary_texts import share_text
+from diegod.status.rollout.result import WaitResult
+from diegod.status.workload_texts import instance_ref, instance_state, port_mappings, size_hint
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, PlacementObstacle, Rollout, Task
 

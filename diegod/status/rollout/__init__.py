@@ -1,0 +1,1 @@
+"""Decides whether the instances of an LRP have started, for clients and for the leader."""
