@@ -172,15 +172,17 @@ async def rm(
 
 async def _reject_database(session: Session, name: str, domain: str) -> None:
     """Protect the key of an archive. The BBS does that only while the database has its volume."""
-    from diegod.deploy.databases.records import databases_of
+    from diegod.models.databases.names import short_command
+    from diegod.models.databases.records import data_format_of, name_in
+    from diegod.v1.database_pb2 import Database
 
     async with session.client() as client:
         versions = await client.secrets.versions(name, domain=domain)
-    for database in databases_of((), versions[:1], (), ()):
-        if REPOSITORY_KEY in database.secret.keys:
-            why = f"secret {name} has the encryption key of the archive of database {database.name}"
-            fix = database.command("db rm", "--delete-data")
-            raise DomainError(Reason.RESOURCE_CONFLICT, f"{why}. To delete both: {fix}")
+    for secret in (x for x in versions[:1] if data_format_of(x) and REPOSITORY_KEY in x.keys):
+        database = Database(name=name_in(secret), domain=secret.domain)
+        why = f"secret {name} has the encryption key of the archive of database {database.name}"
+        fix = short_command(database, "db rm", "--delete-data")
+        raise DomainError(Reason.RESOURCE_CONFLICT, f"{why}. To delete both: {fix}")
 
 
 def _values(name: str, given: Sequence[str]) -> dict[str, bytes]:

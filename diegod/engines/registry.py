@@ -9,7 +9,7 @@ from diegod.engines import builtin
 from diegod.models.databases.records import DATA_FORMAT
 from diegod.models.hints.printable import one_line
 from diegod.plugins import DatabasePlugin, Plugins, load_plugins
-from diegod.specs.databases.engine import ManagedEngine
+from diegod.specs.databases.engine import ManagedEngine, engine_among
 from diegod.v1.database_pb2 import Database
 
 
@@ -23,10 +23,7 @@ def installed_engines() -> Iterator[ManagedEngine]:
 
 
 def engine_named(text: str) -> ManagedEngine | None:
-    """Return the engine for a new database. A plugin's name precedes another's `other_names`."""
-    name = text.lower()
-    found = next((each for each in installed_engines() if each.name == name), None)
-    return found or next((each for each in installed_engines() if name in each.other_names), None)
+    return engine_among(installed_engines, text)
 
 
 def engine_of(database: Database) -> ManagedEngine | None:

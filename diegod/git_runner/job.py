@@ -16,9 +16,8 @@ from diegod.deploy.apps.source_root import docker_context, find_workspace
 from diegod.deploy.apps.targets import PushTarget, push_targets
 from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.caller import Caller
-from diegod.deploy.databases.creation import DatabaseOptions, create_database
+from diegod.deploy.databases.operations import DatabaseOptions, create_database, update_database
 from diegod.deploy.databases.records import find_database
-from diegod.deploy.databases.updates import update_database
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models.deploy_errors import DeployError
@@ -63,7 +62,7 @@ async def _start_database(
         return
     if found and found.lrp and {*extensions} - {*found.record.extensions}:
         await update_database(caller, client, name, DatabaseOptions(extensions=extensions))
-    options = DatabaseOptions(engine=engine, extensions=extensions, is_preview=True)
+    options = DatabaseOptions(engine=engine, extensions=extensions)
     await create_database(caller, client, name, options)
 
 

@@ -69,6 +69,10 @@ from diegod.raftbbs.api.workloads.stories import StoryService
 from diegod.raftbbs.api.workloads.tasks import TaskService
 from diegod.raftbbs.api.workloads.watch import EventService
 from diegod.raftbbs.backup.automatic import Backups
+from diegod.raftbbs.controllers.databases.controller import DatabaseController
+from diegod.raftbbs.controllers.databases.performer import Surroundings
+from diegod.raftbbs.controllers.databases.service import DatabaseOperations
+from diegod.raftbbs.controllers.databases.work import EngineSupply
 from diegod.raftbbs.controllers.failing_sites import FailingSiteWatch
 from diegod.raftbbs.controllers.git.follower import GitFollower
 from diegod.raftbbs.isolation_loops import report_isolation_setting, review_cells
@@ -91,6 +95,7 @@ class ServiceOptions:
     container_ranges: Sequence[str] = DEFAULT_CONTAINER_RANGES
     live_backup: LiveValue[BackupSettings] | None = None
     check_setting: PluginValueCheck | None = None
+    engines: EngineSupply = EngineSupply()  # noqa: RUF009
 
 
 class MemberServices:
@@ -114,7 +119,10 @@ class MemberServices:
         self._git = GitFollower(GitConnections(MemberHandle(member)), dialer, clock, ids)
         self.caller_rules = CallerRules()
         self.dashboard = DashboardRelay(member)
-        self._unguarded = self._create_handlers(probes, connected, ids)
+        api = self._create_handlers(probes, connected, ids)
+        around = Surroundings(MemberHandle(member), api, options.engines, dialer, clock, ids)
+        self._databases = DatabaseController(around)
+        self._unguarded = {**api, **DatabaseOperations(self._databases).handlers()}
         deployments = DeploymentGuard(self._git.connections)
         self.handlers = self._permissions.guarded(deployments.guarded(self._unguarded))
 
@@ -132,6 +140,7 @@ class MemberServices:
             Backups(self._settings, member, clock, self._options.live_backup).run(),
             FailingSiteWatch(MemberHandle(member), self._routers, clock).keep_checking(),
             self._git.keep_following(self._unguarded),
+            self._databases.keep_running(),
         ]
 
     def _create_handlers(

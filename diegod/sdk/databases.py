@@ -11,20 +11,23 @@ from typing import BinaryIO, TypedDict, Unpack
 from diegod.database_tools.layout import CONSOLE_USER
 from diegod.deploy.apps.database_bindings import BindOptions
 from diegod.deploy.bindings.moving import move_bindings
-from diegod.deploy.bindings.rotation import rotate_passwords
 from diegod.deploy.bindings.targets import bind_database, unbind_database
 from diegod.deploy.databases.connections import GuestAccess
-from diegod.deploy.databases.creation import DatabaseOptions, create_database
 from diegod.deploy.databases.exporting import export_dump
 from diegod.deploy.databases.importing import ImportResult, import_dump
 from diegod.deploy.databases.inspection import list_summaries, show_database
+from diegod.deploy.databases.operations import (
+    DatabaseOptions,
+    create_database,
+    recover_database,
+    remove_database,
+    restore_database,
+    rotate_passwords,
+    update_database,
+)
 from diegod.deploy.databases.programs import running_server
 from diegod.deploy.databases.records import find_database
-from diegod.deploy.databases.removal import remove_database
-from diegod.deploy.databases.replication import recover_database
-from diegod.deploy.databases.restores import restore_database
 from diegod.deploy.databases.summary import DatabaseSummary
-from diegod.deploy.databases.updates import update_database
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.deploy.waiting.task_follower import cancel_all
 from diegod.sdk.connection import ProgramCaller
@@ -214,9 +217,7 @@ class DatabaseMethods:
 
     async def db_remove(self, name: str, *, delete_data: bool = False) -> None:
         """Remove a database that has no bound apps. Its data remains by default."""
-        client = self._caller.connected
-        database = await find_database(client, name)
-        await remove_database(self._caller, client, database, delete_data=delete_data)
+        await remove_database(self._caller, self._caller.connected, name, delete_data=delete_data)
 
 
 def _options(

@@ -7,14 +7,21 @@ from diegod.database_tools.layout import MEMBERS
 from diegod.models.cluster.alarms import FAILED_OVER_KIND
 from diegod.models.databases.failovers import cause_text
 from diegod.models.databases.names import database_command
+from diegod.models.databases.operations import REMOVALS, is_active, operation_name, operation_noun
 from diegod.models.quantities import age
 from diegod.models.timestamps import seconds
 from diegod.v1.cluster_pb2 import Alarm
-from diegod.v1.database_pb2 import Database, DatabaseOperation
+from diegod.v1.database_pb2 import (
+    Database,
+    DatabaseDefinition,
+    DatabaseOperation,
+    ReplicationReport,
+)
+from diegod.v1.volume_pb2 import VolumeStatus
 
 #: Values of `Alarm.kind`. Scripts depend on them.
 UNFINISHED, OUTDATED = "database_unfinished", "database_outdated"
-NO_PRIMARY = "database_no_primary"
+NO_PRIMARY, STUCK = "database_no_primary", "database_stuck"
 IMAGE_AGE_DAYS_MAX = 90
 #: The promised time for a failover after the loss of a machine.
 _NO_PRIMARY_S_MAX = 30
@@ -23,15 +30,6 @@ _CAUSE_KNOWN_AFTER_S = 15
 _FAILOVER_SHOWN_S, _LAST_FAILOVER_SHOWN_S = 120, 3600
 
 _Operation = DatabaseOperation
-OPERATION_NOUNS = {
-    "create": "creation",
-    "restore": "restore",
-    "convert": "conversion",
-    "recover": "recovery",
-    "remove": "removal",
-    "delete": "deletion",
-    "rotate": "rotation",
-}
 
 
 def database_notes(databases: Iterable[Database], tools_version: int, now: float) -> list[Alarm]:
@@ -75,35 +73,63 @@ def failover_alarms(database: Database, now: float) -> Iterator[Alarm]:
             yield alarm
 
 
-def operation_name(database: Database) -> str:
-    """Return a key of `OPERATION_NOUNS`. It is "" for none, and for one of a later release."""
-    names = {value: name.lower() for name, value in _Operation.Kind.items() if value}
-    return names.get(database.operation.kind, "")
+def failover_obstacle(
+    status: VolumeStatus, report: ReplicationReport, needed: Iterable[str]
+) -> str:
+    """Return why members could not fail over now, or "". The BBS cannot lose the cells `needed`."""
+    has_primary = any(each.role == each.PRIMARY for each in report.members)
+    # The cells and the BBS route the apps to a new primary.
+    obstacles = (
+        not has_primary and "no member reports that it is the primary",
+        *(f"cell {each} is missing" for each in status.missing_cells),
+        report.failover_obstacle,
+        (cells := " or ".join(sorted(needed)))
+        and f"the BBS would have no majority without {cells}",
+    )
+    return next((each for each in obstacles if each), "")
+
+
+def stuck_alarms(database: Database) -> Iterator[Alarm]:
+    if (operation := database.operation).state == _Operation.STUCK:
+        what = f"has a stuck {operation_noun(operation)}, which {operation.by} started"
+        fix = "remove the cause, and the cluster continues. To cancel the operation instead"
+        yield _warning(database, STUCK, f"{what}: {operation.problem}", fix, cancel_hint(database))
+
+
+def cancel_hint(database: Database) -> str:
+    """Return the command that cancels a stuck operation."""
+    is_new = database.operation.kind in (_Operation.CREATE, _Operation.RESTORE)
+    if is_new and not (database.has_server or database.image.rootfs):
+        return database_command(database, "db rm", "--delete-data")
+    return database_command(database, "db recover")
 
 
 def _unfinished(database: Database, now: float) -> Alarm | None:
-    """Nothing shows whether the operation's client still runs, so this is only a warning."""
-    operation, noun = database.operation, OPERATION_NOUNS.get(operation_name(database))
-    if noun is None:
+    """A client of 0.6 can still be at work, so this is only a warning."""
+    operation = database.operation
+    if is_active(operation) or not operation_name(operation):
         return None
     what = (
-        f"has an unfinished {noun}, which {operation.by} started "
+        f"has an unfinished {operation_noun(operation)}, which {operation.by} started "
         f"{age(now - seconds(operation.since))} ago"
     )
-    fix = "if that command was interrupted, finish it"
+    what += f", and which waits for a user: {operation.problem}" if operation.problem else ""
+    fix = "finish it" if operation.problem else "if that command was interrupted, finish it"
     if operation.kind == _Operation.RESTORE:
         fix += f", or discard it with `{database_command(database, 'db rm', '--delete-data')}`"
     elif operation.kind == _Operation.CONVERT and database.replicas == 1:
         fix += f", or cancel it with `{database_command(database, 'db update', '--replicas=1')}`"
-    elif operation.kind in (_Operation.REMOVE, _Operation.DELETE) and database.has_server:
+    elif (
+        operation.kind in (*REMOVALS, _Operation.UPDATE, _Operation.IMPORT) and database.has_server
+    ):
         fix += f", or cancel it with `{database_command(database, 'db create')}`"
     return _warning(database, UNFINISHED, what, fix, finishing_command(database))
 
 
 def finishing_command(database: Database) -> str:
-    """Return the command that finishes the database's operation, or ""."""
+    """Return the command that finishes an operation which waits for a user, or ""."""
     operation = database.operation
-    match operation.kind:
+    match None if is_active(operation) else operation.kind:
         case _Operation.CREATE:
             return database_command(database, "db create")
         case _Operation.RESTORE:
@@ -115,10 +141,17 @@ def finishing_command(database: Database) -> str:
         case _Operation.CONVERT:
             memory = ("-m", str(operation.memory_mb)) if operation.memory_mb else ()
             return database_command(database, "db update", "--replicas", str(MEMBERS), *memory)
+        case _Operation.UPDATE:
+            return database_command(database, "db update", *_flags(operation.change))
+        case _Operation.MOVE:
+            target = Database(name=operation.target, domain=database.domain)
+            return database_command(target, "db bind", "--from", operation.source)
+        case _Operation.IMPORT:
+            return database_command(database, "db import", "FILE")
         case _Operation.RECOVER:
             return database_command(database, "db recover")
         case _Operation.ROTATE:
-            return database_command(database, "db rotate")
+            return database_command(database, "db rotate", *filter(None, [operation.workload]))
         case _Operation.REMOVE:
             return database_command(database, "db rm")
         case _Operation.DELETE:
@@ -126,11 +159,19 @@ def finishing_command(database: Database) -> str:
     return ""
 
 
+def _flags(change: DatabaseDefinition) -> Iterator[str]:
+    """An app's own setting can be a secret, and readers see the command."""
+    yield from ("-m", str(change.memory_mb)) if change.memory_mb else ()
+    yield from ("--size", str(change.size_mb)) if change.size_mb else ()
+    for name, value in sorted(change.settings.items()):
+        yield f"--set={name}={'VALUE' if value and '.' in name else value}"
+    yield from (f"--extension={each}" for each in change.extensions)
+
+
 def _outdated(database: Database, tools_version: int, now: float) -> Alarm | None:
     reasons, fix = [], "update it, which restarts its server"
     if database.tools_version < tools_version:
         reasons.append(f"version {database.tools_version} of diegod's tools, not {tools_version}")
-        fix = "update it with a current client, which restarts its server"
     days = int(now - seconds(database.image.checked_at)) // 86_400
     if database.image.HasField("checked_at") and days >= IMAGE_AGE_DAYS_MAX:
         reasons.append(f"an image that has had no security updates for {days} days")

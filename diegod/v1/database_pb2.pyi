@@ -4,6 +4,7 @@ isort:skip_file
 """
 
 from collections import abc as _abc
+from diegod.v1 import backup_pb2 as _backup_pb2
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf import timestamp_pb2 as _timestamp_pb2
@@ -19,6 +20,591 @@ else:
     from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
 DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class DatabaseDefinition(_message.Message):
+    """The options of a database. An empty value means the default, or no change."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class SettingsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    NAME_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    ENGINE_FIELD_NUMBER: _builtins.int
+    MEMORY_MB_FIELD_NUMBER: _builtins.int
+    SIZE_MB_FIELD_NUMBER: _builtins.int
+    CELL_ID_FIELD_NUMBER: _builtins.int
+    REPLICAS_FIELD_NUMBER: _builtins.int
+    SETTINGS_FIELD_NUMBER: _builtins.int
+    EXTENSIONS_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    domain: _builtins.str
+    """Empty: "default" """
+    engine: _builtins.str
+    """postgres, valkey, or the name of a plugin. Default: postgres"""
+    memory_mb: _builtins.int
+    """Of each server"""
+    size_mb: _builtins.int
+    """Of its volume"""
+    cell_id: _builtins.str
+    """For a new single server: the cell that stores its data"""
+    replicas: _builtins.int
+    """1 or 3"""
+    @_builtins.property
+    def settings(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """They are added to the present ones. An empty value removes a setting"""
+
+    @_builtins.property
+    def extensions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """They are added to the present ones"""
+
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        domain: _builtins.str = ...,
+        engine: _builtins.str = ...,
+        memory_mb: _builtins.int = ...,
+        size_mb: _builtins.int = ...,
+        cell_id: _builtins.str = ...,
+        replicas: _builtins.int = ...,
+        settings: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        extensions: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "domain", b"domain", "engine", b"engine", "extensions", b"extensions", "memory_mb", b"memory_mb", "name", b"name", "replicas", b"replicas", "settings", b"settings", "size_mb", b"size_mb"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DatabaseDefinition: _TypeAlias = DatabaseDefinition  # noqa: Y015
+
+@_typing.final
+class DatabaseEngineDescription(_message.Message):
+    """What the leader needs of an engine's plugin. See `diegod.contracts.database.DatabaseEngine` for the fields."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class ImageVariablesEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    @_typing.final
+    class SeparateVariablesEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    NAME_FIELD_NUMBER: _builtins.int
+    TITLE_FIELD_NUMBER: _builtins.int
+    MAJOR_FIELD_NUMBER: _builtins.int
+    DEBIAN_FIELD_NUMBER: _builtins.int
+    MEMORY_MB_FIELD_NUMBER: _builtins.int
+    MEMORY_MB_MIN_FIELD_NUMBER: _builtins.int
+    PACKAGES_FIELD_NUMBER: _builtins.int
+    SCRIPT_BEFORE_PACKAGES_FIELD_NUMBER: _builtins.int
+    SCRIPT_AFTER_PACKAGES_FIELD_NUMBER: _builtins.int
+    IMAGE_VARIABLES_FIELD_NUMBER: _builtins.int
+    TOOLS_VERSION_FIELD_NUMBER: _builtins.int
+    TOOLS_FILE_FIELD_NUMBER: _builtins.int
+    PORT_FIELD_NUMBER: _builtins.int
+    VARIABLE_FIELD_NUMBER: _builtins.int
+    URL_FIELD_NUMBER: _builtins.int
+    SEPARATE_VARIABLES_FIELD_NUMBER: _builtins.int
+    CONSOLE_PASSWORD_VARIABLE_FIELD_NUMBER: _builtins.int
+    DATA_MB_MAX_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    title: _builtins.str
+    major: _builtins.str
+    debian: _builtins.str
+    memory_mb: _builtins.int
+    memory_mb_min: _builtins.int
+    script_before_packages: _builtins.str
+    script_after_packages: _builtins.str
+    tools_version: _builtins.int
+    tools_file: _builtins.str
+    """The plugin's modules, packed as one"""
+    port: _builtins.int
+    variable: _builtins.str
+    url: _builtins.str
+    console_password_variable: _builtins.str
+    data_mb_max: _builtins.int
+    """For the request's memory. 0: the memory does not limit the data"""
+    @_builtins.property
+    def packages(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def image_variables(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]: ...
+    @_builtins.property
+    def separate_variables(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]: ...
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        title: _builtins.str = ...,
+        major: _builtins.str = ...,
+        debian: _builtins.str = ...,
+        memory_mb: _builtins.int = ...,
+        memory_mb_min: _builtins.int = ...,
+        packages: _abc.Iterable[_builtins.str] | None = ...,
+        script_before_packages: _builtins.str = ...,
+        script_after_packages: _builtins.str = ...,
+        image_variables: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        tools_version: _builtins.int = ...,
+        tools_file: _builtins.str = ...,
+        port: _builtins.int = ...,
+        variable: _builtins.str = ...,
+        url: _builtins.str = ...,
+        separate_variables: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        console_password_variable: _builtins.str = ...,
+        data_mb_max: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["console_password_variable", b"console_password_variable", "data_mb_max", b"data_mb_max", "debian", b"debian", "image_variables", b"image_variables", "major", b"major", "memory_mb", b"memory_mb", "memory_mb_min", b"memory_mb_min", "name", b"name", "packages", b"packages", "port", b"port", "script_after_packages", b"script_after_packages", "script_before_packages", b"script_before_packages", "separate_variables", b"separate_variables", "title", b"title", "tools_file", b"tools_file", "tools_version", b"tools_version", "url", b"url", "variable", b"variable"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DatabaseEngineDescription: _TypeAlias = DatabaseEngineDescription  # noqa: Y015
+
+@_typing.final
+class GetDatabaseRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    STALE_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    stale: _builtins.bool
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        stale: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "name", b"name", "stale", b"stale"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___GetDatabaseRequest: _TypeAlias = GetDatabaseRequest  # noqa: Y015
+
+@_typing.final
+class GetDatabaseReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DATABASE_FIELD_NUMBER: _builtins.int
+    REVISION_FIELD_NUMBER: _builtins.int
+    revision: _builtins.int
+    @_builtins.property
+    def database(self) -> Global___Database: ...
+    def __init__(
+        self,
+        *,
+        database: Global___Database | None = ...,
+        revision: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["database", b"database"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["database", b"database", "revision", b"revision"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___GetDatabaseReply: _TypeAlias = GetDatabaseReply  # noqa: Y015
+
+@_typing.final
+class CreateDatabaseRequest(_message.Message):
+    """In these requests, `expected_revision` is a `Database.revision`, or 0 for any. `plugin` is for an engine that
+    is not built in. Without it, the leader must have that plugin.
+    """
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    EXPECTED_REVISION_FIELD_NUMBER: _builtins.int
+    PLUGIN_FIELD_NUMBER: _builtins.int
+    DEFINITION_FIELD_NUMBER: _builtins.int
+    REPOSITORY_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    cause: _builtins.str
+    expected_revision: _builtins.int
+    @_builtins.property
+    def plugin(self) -> Global___DatabaseEngineDescription: ...
+    @_builtins.property
+    def definition(self) -> Global___DatabaseDefinition: ...
+    @_builtins.property
+    def repository(self) -> _backup_pb2.BackupDestination:
+        """For PostgreSQL: S3, SFTP, or the address "local" """
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        cause: _builtins.str = ...,
+        expected_revision: _builtins.int = ...,
+        plugin: Global___DatabaseEngineDescription | None = ...,
+        definition: Global___DatabaseDefinition | None = ...,
+        repository: _backup_pb2.BackupDestination | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "plugin", b"plugin", "repository", b"repository"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "definition", b"definition", "expected_revision", b"expected_revision", "plugin", b"plugin", "repository", b"repository", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CreateDatabaseRequest: _TypeAlias = CreateDatabaseRequest  # noqa: Y015
+
+@_typing.final
+class ChangeDatabaseRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    EXPECTED_REVISION_FIELD_NUMBER: _builtins.int
+    PLUGIN_FIELD_NUMBER: _builtins.int
+    DEFINITION_FIELD_NUMBER: _builtins.int
+    REPOSITORY_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    cause: _builtins.str
+    expected_revision: _builtins.int
+    @_builtins.property
+    def plugin(self) -> Global___DatabaseEngineDescription: ...
+    @_builtins.property
+    def definition(self) -> Global___DatabaseDefinition:
+        """Its engine and its cell cannot change"""
+
+    @_builtins.property
+    def repository(self) -> _backup_pb2.BackupDestination: ...
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        cause: _builtins.str = ...,
+        expected_revision: _builtins.int = ...,
+        plugin: Global___DatabaseEngineDescription | None = ...,
+        definition: Global___DatabaseDefinition | None = ...,
+        repository: _backup_pb2.BackupDestination | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "plugin", b"plugin", "repository", b"repository"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "definition", b"definition", "expected_revision", b"expected_revision", "plugin", b"plugin", "repository", b"repository", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ChangeDatabaseRequest: _TypeAlias = ChangeDatabaseRequest  # noqa: Y015
+
+@_typing.final
+class RestoreDatabaseRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    DEFINITION_FIELD_NUMBER: _builtins.int
+    REPOSITORY_FIELD_NUMBER: _builtins.int
+    SOURCE_FIELD_NUMBER: _builtins.int
+    MOMENT_FIELD_NUMBER: _builtins.int
+    IS_REPLACEMENT_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    cause: _builtins.str
+    source: _builtins.str
+    """A database of the same domain"""
+    is_replacement: _builtins.bool
+    """It gets the replicas of the source, and a new archive in its repository"""
+    @_builtins.property
+    def definition(self) -> Global___DatabaseDefinition:
+        """Of the new database. Its defaults are the source's options"""
+
+    @_builtins.property
+    def repository(self) -> _backup_pb2.BackupDestination: ...
+    @_builtins.property
+    def moment(self) -> _timestamp_pb2.Timestamp:
+        """Unset: the newest state"""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        cause: _builtins.str = ...,
+        definition: Global___DatabaseDefinition | None = ...,
+        repository: _backup_pb2.BackupDestination | None = ...,
+        source: _builtins.str = ...,
+        moment: _timestamp_pb2.Timestamp | None = ...,
+        is_replacement: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "moment", b"moment", "repository", b"repository"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "definition", b"definition", "is_replacement", b"is_replacement", "moment", b"moment", "repository", b"repository", "request_id", b"request_id", "source", b"source"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RestoreDatabaseRequest: _TypeAlias = RestoreDatabaseRequest  # noqa: Y015
+
+@_typing.final
+class RotateDatabaseRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    EXPECTED_REVISION_FIELD_NUMBER: _builtins.int
+    PLUGIN_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    WORKLOAD_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    cause: _builtins.str
+    expected_revision: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    workload: _builtins.str
+    """A bound app, LRP or task. Empty: all passwords"""
+    @_builtins.property
+    def plugin(self) -> Global___DatabaseEngineDescription: ...
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        cause: _builtins.str = ...,
+        expected_revision: _builtins.int = ...,
+        plugin: Global___DatabaseEngineDescription | None = ...,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        workload: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["plugin", b"plugin"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "domain", b"domain", "expected_revision", b"expected_revision", "name", b"name", "plugin", b"plugin", "request_id", b"request_id", "workload", b"workload"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RotateDatabaseRequest: _TypeAlias = RotateDatabaseRequest  # noqa: Y015
+
+@_typing.final
+class RecoverDatabaseRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    EXPECTED_REVISION_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    LOST_CELL_IDS_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    cause: _builtins.str
+    expected_revision: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    @_builtins.property
+    def lost_cell_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The cells whose data may be given up. The request is rejected if another one is lost"""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        cause: _builtins.str = ...,
+        expected_revision: _builtins.int = ...,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        lost_cell_ids: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "domain", b"domain", "expected_revision", b"expected_revision", "lost_cell_ids", b"lost_cell_ids", "name", b"name", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RecoverDatabaseRequest: _TypeAlias = RecoverDatabaseRequest  # noqa: Y015
+
+@_typing.final
+class RemoveDatabaseRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    EXPECTED_REVISION_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    DELETE_DATA_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    cause: _builtins.str
+    expected_revision: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    delete_data: _builtins.bool
+    """Also delete its volume and its secret"""
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        cause: _builtins.str = ...,
+        expected_revision: _builtins.int = ...,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        delete_data: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "delete_data", b"delete_data", "domain", b"domain", "expected_revision", b"expected_revision", "name", b"name", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RemoveDatabaseRequest: _TypeAlias = RemoveDatabaseRequest  # noqa: Y015
+
+@_typing.final
+class LeaseDatabaseRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    OPERATION_ID_FIELD_NUMBER: _builtins.int
+    KIND_FIELD_NUMBER: _builtins.int
+    SOURCE_FIELD_NUMBER: _builtins.int
+    TARGET_FIELD_NUMBER: _builtins.int
+    PROGRESS_FIELD_NUMBER: _builtins.int
+    ENDS_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    cause: _builtins.str
+    domain: _builtins.str
+    name: _builtins.str
+    operation_id: _builtins.int
+    """0: start the operation. It ends 15 s after its last renewal"""
+    kind: Global___DatabaseOperation.Kind.ValueType
+    """For the start: MOVE or IMPORT"""
+    source: _builtins.str
+    """For the start of a MOVE. `name` is the source or the target"""
+    target: _builtins.str
+    progress: _builtins.str
+    """For a renewal"""
+    ends: _builtins.bool
+    problem: _builtins.str
+    """With `ends`: why it has failed. Empty: it has succeeded"""
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        cause: _builtins.str = ...,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        operation_id: _builtins.int = ...,
+        kind: Global___DatabaseOperation.Kind.ValueType = ...,
+        source: _builtins.str = ...,
+        target: _builtins.str = ...,
+        progress: _builtins.str = ...,
+        ends: _builtins.bool = ...,
+        problem: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "domain", b"domain", "ends", b"ends", "kind", b"kind", "name", b"name", "operation_id", b"operation_id", "problem", b"problem", "progress", b"progress", "request_id", b"request_id", "source", b"source", "target", b"target"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___LeaseDatabaseRequest: _TypeAlias = LeaseDatabaseRequest  # noqa: Y015
+
+@_typing.final
+class AwaitDatabaseRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    OPERATION_ID_FIELD_NUMBER: _builtins.int
+    KNOWN_REVISION_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    operation_id: _builtins.int
+    """0: the last one with this database name"""
+    known_revision: _builtins.int
+    """The `revision` of the previous reply's operation"""
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        operation_id: _builtins.int = ...,
+        known_revision: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "known_revision", b"known_revision", "name", b"name", "operation_id", b"operation_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AwaitDatabaseRequest: _TypeAlias = AwaitDatabaseRequest  # noqa: Y015
+
+@_typing.final
+class DatabaseOperationReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    OPERATION_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def operation(self) -> Global___DatabaseOperation: ...
+    def __init__(
+        self,
+        *,
+        operation: Global___DatabaseOperation | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["operation", b"operation"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["operation", b"operation"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DatabaseOperationReply: _TypeAlias = DatabaseOperationReply  # noqa: Y015
 
 @_typing.final
 class ListDatabasesRequest(_message.Message):
@@ -230,6 +816,9 @@ class Database(_message.Message):
     HAS_SERVER_FIELD_NUMBER: _builtins.int
     PRIMARY_FIELD_NUMBER: _builtins.int
     FAILOVERS_FIELD_NUMBER: _builtins.int
+    REVISION_FIELD_NUMBER: _builtins.int
+    LAST_OPERATION_FIELD_NUMBER: _builtins.int
+    MOVING_TO_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     engine: _builtins.str
@@ -248,6 +837,10 @@ class Database(_message.Message):
     """It belongs to a preview, and has no trial restores"""
     has_server: _builtins.bool
     """False after `db rm`, and until its creation or restore has finished"""
+    revision: _builtins.int
+    """It changes with each operation, and with each change of the options"""
+    moving_to: _builtins.str
+    """The database that gets its bindings, until their move has succeeded"""
     @_builtins.property
     def settings(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """The settings of `db update --set`. A removed database retains them"""
@@ -262,7 +855,7 @@ class Database(_message.Message):
 
     @_builtins.property
     def operation(self) -> Global___DatabaseOperation:
-        """The operation that is in progress, or was interrupted"""
+        """The operation that runs, is stuck, or waits for a user"""
 
     @_builtins.property
     def created_at(self) -> _timestamp_pb2.Timestamp:
@@ -275,6 +868,10 @@ class Database(_message.Message):
     @_builtins.property
     def failovers(self) -> _containers.RepeatedCompositeFieldContainer[Global___DatabaseFailover]:
         """The last 20 changes of the primary, oldest first"""
+
+    @_builtins.property
+    def last_operation(self) -> Global___DatabaseOperation:
+        """The last one that has succeeded or failed"""
 
     def __init__(
         self,
@@ -296,10 +893,13 @@ class Database(_message.Message):
         has_server: _builtins.bool = ...,
         primary: Global___DatabasePrimary | None = ...,
         failovers: _abc.Iterable[Global___DatabaseFailover] | None = ...,
+        revision: _builtins.int = ...,
+        last_operation: Global___DatabaseOperation | None = ...,
+        moving_to: _builtins.str = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "image", b"image", "operation", b"operation", "primary", b"primary"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "image", b"image", "last_operation", b"last_operation", "operation", b"operation", "primary", b"primary"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "data_format", b"data_format", "domain", b"domain", "engine", b"engine", "extensions", b"extensions", "failovers", b"failovers", "has_server", b"has_server", "image", b"image", "is_preview", b"is_preview", "memory_mb", b"memory_mb", "name", b"name", "operation", b"operation", "primary", b"primary", "replicas", b"replicas", "settings", b"settings", "size_mb", b"size_mb", "tools_version", b"tools_version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "data_format", b"data_format", "domain", b"domain", "engine", b"engine", "extensions", b"extensions", "failovers", b"failovers", "has_server", b"has_server", "image", b"image", "is_preview", b"is_preview", "last_operation", b"last_operation", "memory_mb", b"memory_mb", "moving_to", b"moving_to", "name", b"name", "operation", b"operation", "primary", b"primary", "replicas", b"replicas", "revision", b"revision", "settings", b"settings", "size_mb", b"size_mb", "tools_version", b"tools_version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -431,7 +1031,7 @@ Global___DatabaseImage: _TypeAlias = DatabaseImage  # noqa: Y015
 
 @_typing.final
 class DatabaseOperation(_message.Message):
-    """A command with several steps, which its client carries out. Any client can finish it."""
+    """A change of a database that has several steps. In a `Database`, it lacks its messages and details."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -449,6 +1049,9 @@ class DatabaseOperation(_message.Message):
         REMOVE: DatabaseOperation._Kind.ValueType  # 5
         DELETE: DatabaseOperation._Kind.ValueType  # 6
         ROTATE: DatabaseOperation._Kind.ValueType  # 7
+        UPDATE: DatabaseOperation._Kind.ValueType  # 8
+        MOVE: DatabaseOperation._Kind.ValueType  # 9
+        IMPORT: DatabaseOperation._Kind.ValueType  # 10
 
     class Kind(_Kind, metaclass=_KindEnumTypeWrapper): ...
     NONE: DatabaseOperation.Kind.ValueType  # 0
@@ -459,6 +1062,67 @@ class DatabaseOperation(_message.Message):
     REMOVE: DatabaseOperation.Kind.ValueType  # 5
     DELETE: DatabaseOperation.Kind.ValueType  # 6
     ROTATE: DatabaseOperation.Kind.ValueType  # 7
+    UPDATE: DatabaseOperation.Kind.ValueType  # 8
+    MOVE: DatabaseOperation.Kind.ValueType  # 9
+    IMPORT: DatabaseOperation.Kind.ValueType  # 10
+
+    class _State:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _StateEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[DatabaseOperation._State.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        WAITING: DatabaseOperation._State.ValueType  # 0
+        """For a user: it is from release 0.6 or from an earlier epoch, or its client was lost"""
+        RUNNING: DatabaseOperation._State.ValueType  # 1
+        STUCK: DatabaseOperation._State.ValueType  # 2
+        """The leader keeps trying, but has made no progress for a minute"""
+        SUCCEEDED: DatabaseOperation._State.ValueType  # 3
+        FAILED: DatabaseOperation._State.ValueType  # 4
+
+    class State(_State, metaclass=_StateEnumTypeWrapper): ...
+    WAITING: DatabaseOperation.State.ValueType  # 0
+    """For a user: it is from release 0.6 or from an earlier epoch, or its client was lost"""
+    RUNNING: DatabaseOperation.State.ValueType  # 1
+    STUCK: DatabaseOperation.State.ValueType  # 2
+    """The leader keeps trying, but has made no progress for a minute"""
+    SUCCEEDED: DatabaseOperation.State.ValueType  # 3
+    FAILED: DatabaseOperation.State.ValueType  # 4
+
+    @_typing.final
+    class Message(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        class _Level:
+            ValueType = _typing.NewType("ValueType", _builtins.int)
+            V: _TypeAlias = ValueType  # noqa: Y015
+
+        class _LevelEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[DatabaseOperation.Message._Level.ValueType], _builtins.type):
+            DESCRIPTOR: _descriptor.EnumDescriptor
+            NOTE: DatabaseOperation.Message._Level.ValueType  # 0
+            STEP: DatabaseOperation.Message._Level.ValueType  # 1
+            WARNING: DatabaseOperation.Message._Level.ValueType  # 2
+
+        class Level(_Level, metaclass=_LevelEnumTypeWrapper): ...
+        NOTE: DatabaseOperation.Message.Level.ValueType  # 0
+        STEP: DatabaseOperation.Message.Level.ValueType  # 1
+        WARNING: DatabaseOperation.Message.Level.ValueType  # 2
+
+        LEVEL_FIELD_NUMBER: _builtins.int
+        TEXT_FIELD_NUMBER: _builtins.int
+        level: Global___DatabaseOperation.Message.Level.ValueType
+        text: _builtins.str
+        def __init__(
+            self,
+            *,
+            level: Global___DatabaseOperation.Message.Level.ValueType = ...,
+            text: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["level", b"level", "text", b"text"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
 
     KIND_FIELD_NUMBER: _builtins.int
     SOURCE_FIELD_NUMBER: _builtins.int
@@ -467,16 +1131,47 @@ class DatabaseOperation(_message.Message):
     SINCE_FIELD_NUMBER: _builtins.int
     BY_FIELD_NUMBER: _builtins.int
     IS_REPLACEMENT_FIELD_NUMBER: _builtins.int
+    ID_FIELD_NUMBER: _builtins.int
+    STATE_FIELD_NUMBER: _builtins.int
+    REVISION_FIELD_NUMBER: _builtins.int
+    STEP_FIELD_NUMBER: _builtins.int
+    PROGRESS_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    REASON_FIELD_NUMBER: _builtins.int
+    DETAILS_FIELD_NUMBER: _builtins.int
+    MESSAGES_FIELD_NUMBER: _builtins.int
+    CHANGE_FIELD_NUMBER: _builtins.int
+    WORKLOAD_FIELD_NUMBER: _builtins.int
+    TARGET_FIELD_NUMBER: _builtins.int
+    RESTORED_AT_FIELD_NUMBER: _builtins.int
+    ENDED_AT_FIELD_NUMBER: _builtins.int
     kind: Global___DatabaseOperation.Kind.ValueType
-    """CONVERT: to three members. REMOVE retains the data, and DELETE does not"""
+    """CONVERT: to three members. REMOVE retains the data, and DELETE does not. MOVE: of the bindings"""
     source: _builtins.str
-    """For RESTORE: the database whose archive is restored. Empty: unknown"""
+    """For RESTORE: the database whose archive is restored. Empty: unknown. For MOVE: the old one"""
     memory_mb: _builtins.int
     """For CONVERT, and a RESTORE that a conversion follows: the memory of each member"""
     by: _builtins.str
     """Who started it: role/ID. The BBS sets it"""
     is_replacement: _builtins.bool
     """For RESTORE: it gets the replicas and the repository of its source"""
+    id: _builtins.int
+    """The revision at which it started. 0 for one of release 0.6"""
+    state: Global___DatabaseOperation.State.ValueType
+    revision: _builtins.int
+    """Of its last change"""
+    step: _builtins.str
+    """What it does now, such as "Building an image of PostgreSQL 17" """
+    progress: _builtins.str
+    """The state of that step"""
+    problem: _builtins.str
+    """Why it is stuck, has failed, or waits for a user"""
+    reason: _builtins.str
+    """With `problem`: the reason of an error, such as NotPlaced"""
+    workload: _builtins.str
+    """For ROTATE: the only workload that gets a new password"""
+    target: _builtins.str
+    """For MOVE: the new database"""
     @_builtins.property
     def moment(self) -> _timestamp_pb2.Timestamp:
         """For RESTORE: the target time. Unset: the end of the archive"""
@@ -485,6 +1180,24 @@ class DatabaseOperation(_message.Message):
     def since(self) -> _timestamp_pb2.Timestamp:
         """When it started. The BBS sets it"""
 
+    @_builtins.property
+    def details(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """With `problem`: lines such as the end of a log"""
+
+    @_builtins.property
+    def messages(self) -> _containers.RepeatedCompositeFieldContainer[Global___DatabaseOperation.Message]:
+        """All steps, notes and warnings so far"""
+
+    @_builtins.property
+    def change(self) -> Global___DatabaseDefinition:
+        """The requested options"""
+
+    @_builtins.property
+    def restored_at(self) -> _timestamp_pb2.Timestamp:
+        """For RESTORE: it has the transactions that were committed until then"""
+
+    @_builtins.property
+    def ended_at(self) -> _timestamp_pb2.Timestamp: ...
     def __init__(
         self,
         *,
@@ -495,10 +1208,24 @@ class DatabaseOperation(_message.Message):
         since: _timestamp_pb2.Timestamp | None = ...,
         by: _builtins.str = ...,
         is_replacement: _builtins.bool = ...,
+        id: _builtins.int = ...,
+        state: Global___DatabaseOperation.State.ValueType = ...,
+        revision: _builtins.int = ...,
+        step: _builtins.str = ...,
+        progress: _builtins.str = ...,
+        problem: _builtins.str = ...,
+        reason: _builtins.str = ...,
+        details: _abc.Iterable[_builtins.str] | None = ...,
+        messages: _abc.Iterable[Global___DatabaseOperation.Message] | None = ...,
+        change: Global___DatabaseDefinition | None = ...,
+        workload: _builtins.str = ...,
+        target: _builtins.str = ...,
+        restored_at: _timestamp_pb2.Timestamp | None = ...,
+        ended_at: _timestamp_pb2.Timestamp | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["moment", b"moment", "since", b"since"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["change", b"change", "ended_at", b"ended_at", "moment", b"moment", "restored_at", b"restored_at", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "is_replacement", b"is_replacement", "kind", b"kind", "memory_mb", b"memory_mb", "moment", b"moment", "since", b"since", "source", b"source"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "change", b"change", "details", b"details", "ended_at", b"ended_at", "id", b"id", "is_replacement", b"is_replacement", "kind", b"kind", "memory_mb", b"memory_mb", "messages", b"messages", "moment", b"moment", "problem", b"problem", "progress", b"progress", "reason", b"reason", "restored_at", b"restored_at", "revision", b"revision", "since", b"since", "source", b"source", "state", b"state", "step", b"step", "target", b"target", "workload", b"workload"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

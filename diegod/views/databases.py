@@ -11,10 +11,10 @@ from diegod.deploy.databases.sessions import (
 )
 from diegod.deploy.databases.summary import DatabaseState, DatabaseSummary
 from diegod.models.cluster.alarms import fix_text
+from diegod.models.databases.operations import OPERATION_NOUNS
 from diegod.models.quantities import age, amount, amount_mb
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION
-from diegod.status.database_notes import OPERATION_NOUNS
 from diegod.views.tables import Column, RecordView
 
 _UNKNOWN = "unknown"

@@ -36,8 +36,8 @@ async def create(
 ) -> None:
     """Create a database.
 
-    The cluster builds its image from Debian's packages. If the command is interrupted, run it
-    again. After `db rm`, it starts the database with its retained data.
+    The cluster builds its image from Debian's packages. It also finishes if this command is
+    interrupted. After `db rm`, it starts the database with its retained data.
 
     Examples:
         # PostgreSQL, with pgvector
@@ -49,7 +49,7 @@ async def create(
         # Valkey, which works with Redis clients
         diegod db create shop-jobs --engine valkey
     """
-    from diegod.deploy.databases.creation import DatabaseOptions, create_database
+    from diegod.deploy.databases.operations import DatabaseOptions, create_database
 
     options = DatabaseOptions(
         engine=engine,

@@ -21,8 +21,8 @@ async def recover(session: Session, name: NameArgument, yes: YesOption = False) 
 
     A machine that will return needs no command. On a terminal, the command asks for confirmation.
     """
+    from diegod.deploy.databases.operations import recover_database
     from diegod.deploy.databases.records import find_database
-    from diegod.deploy.databases.replication import recover_database
 
     async with session.client() as client:
         database = await find_database(client, name)

@@ -57,8 +57,7 @@ async def restore(
         # Copy the present state
         diegod db restore shop-db --as shop-db-test
     """
-    from diegod.deploy.databases.creation import DatabaseOptions
-    from diegod.deploy.databases.restores import moment_text, restore_database
+    from diegod.deploy.databases.operations import DatabaseOptions, moment_text, restore_database
 
     moment = None if to is None else parse_moment("--to", to, session.clock.wall())
     options = DatabaseOptions(

@@ -30,8 +30,8 @@ async def rm(
     A database with bound apps is not removed. `db create` starts it again with its retained data.
     With --delete-data, the command asks for confirmation on a terminal.
     """
+    from diegod.deploy.databases.operations import check_unbound, remove_database
     from diegod.deploy.databases.records import find_database
-    from diegod.deploy.databases.removal import check_unbound, remove_database
 
     async with session.client() as client:
         database = await find_database(client, name)
@@ -42,7 +42,7 @@ async def rm(
         if delete_data and not is_agreed(question, yes=yes):
             session.say("nothing was removed")
             return FAILED
-        await remove_database(session, client, database, delete_data=delete_data)
+        await remove_database(session, client, name, delete_data=delete_data)
     if delete_data:
         session.say(f"database {name} is removed, with its data")
     else:

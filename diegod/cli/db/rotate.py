@@ -33,7 +33,7 @@ async def rotate(
         # Replace only the password that one app has leaked
         diegod db rotate shop-db shop
     """
-    from diegod.deploy.bindings.rotation import rotate_passwords
+    from diegod.deploy.databases.operations import rotate_passwords
 
     async with session.client() as client:
         with cancelled_by_sigterm():

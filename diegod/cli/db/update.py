@@ -42,8 +42,7 @@ async def update(
         # Run it on three machines, with the same URL
         diegod db update shop-db --replicas 3
     """
-    from diegod.deploy.databases.creation import DatabaseOptions
-    from diegod.deploy.databases.updates import update_database
+    from diegod.deploy.databases.operations import DatabaseOptions, update_database
 
     options = DatabaseOptions(
         memory_mb=sizes.memory_mb,

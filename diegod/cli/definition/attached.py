@@ -21,7 +21,6 @@ from diegod.cli.terminal.output import write_stream
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import handle_signals
 from diegod.client import Client
-from diegod.deploy.checks.capacity import require_large_cell
 from diegod.deploy.checks.cluster_support import check_format
 from diegod.deploy.checks.grants import require_grants
 from diegod.deploy.waiting.pulls import pulls_reported
@@ -31,6 +30,7 @@ from diegod.models.errors import DomainError
 from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import set_identity
 from diegod.models.validation.defaults import DEFAULT_DISK_MB, DEFAULT_MEMORY_MB
+from diegod.specs.capacity import require_large_cell
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 

@@ -6,8 +6,12 @@ from diegod.dashboard.actions.declaration import ActionCall, ActionInput, Dashbo
 from diegod.deploy.apps.database_bindings import BindOptions
 from diegod.deploy.bindings.moving import move_bindings
 from diegod.deploy.bindings.targets import bind_database, unbind_database
-from diegod.deploy.databases.creation import DatabaseOptions, create_database
-from diegod.deploy.databases.restores import moment_text, restore_database
+from diegod.deploy.databases.operations import (
+    DatabaseOptions,
+    create_database,
+    moment_text,
+    restore_database,
+)
 
 REPLACEMENT = "--replacement"
 

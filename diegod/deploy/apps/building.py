@@ -13,11 +13,12 @@ from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.preparation import PreparedPush
 from diegod.deploy.apps.sizing import build_with_limit
 from diegod.deploy.apps.tasks import new_task_guid, run_task
-from diegod.deploy.checks.capacity import fit_task, image_cells
+from diegod.deploy.checks.capacity import fit_task
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.quantities import amount
 from diegod.specs.apps.bindings import with_databases
+from diegod.specs.capacity import image_cells
 from diegod.status.workload_texts import failure_text
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import TaskDefinition

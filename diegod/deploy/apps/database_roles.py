@@ -5,10 +5,10 @@ from contextlib import asynccontextmanager
 
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.databases.app_roles import grant_role, revoke_unused
-from diegod.deploy.databases.reachability import tunnel_warning
 from diegod.deploy.databases.records import list_databases
 from diegod.models.deploy_errors import DeployError
 from diegod.specs.apps.bindings import used_bindings
+from diegod.status.database_reachability import tunnel_warning
 from diegod.v1.app_pb2 import AppConfig
 
 

@@ -18,7 +18,7 @@ from diegod.contracts.builder import BuildError
 from diegod.deploy.apps.local_build import build_archive, import_built_image, local_secrets
 from diegod.deploy.apps.sizing import build_with_limit
 from diegod.deploy.caller import Caller
-from diegod.deploy.checks.capacity import accepts_workloads, fit_task
+from diegod.deploy.checks.capacity import fit_task
 from diegod.deploy.checks.grants import settings_of
 from diegod.deploy.images.builder_choice import find_builder
 from diegod.models.definitions.backend_choice import backend_of
@@ -27,6 +27,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.settings.grants import BUILDER
 from diegod.models.settings.keys import GRANTS
 from diegod.models.settings.table import set_command
+from diegod.specs.capacity import accepts_workloads
 from diegod.v1.app_pb2 import BuildConfig
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Cell

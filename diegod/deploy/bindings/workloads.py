@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.app_roles import grant_role, try_revoke
 from diegod.deploy.databases.bound_apps import binding_secret_keys
-from diegod.deploy.databases.reachability import tunnel_warning
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.documents.kinds import apply_one
 from diegod.deploy.waiting.workloads import wait_for_workloads
@@ -25,6 +24,7 @@ from diegod.specs.databases.named_bindings import (
     scheme_in,
     scheme_key,
 )
+from diegod.status.database_reachability import tunnel_warning
 
 if TYPE_CHECKING:
     from diegod.client import Client

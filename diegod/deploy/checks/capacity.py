@@ -1,78 +1,22 @@
-"""Fits a task to the cells, and rejects a workload that would wait for capacity forever.
+"""Reads the cluster's free capacity, and fits a task to it."""
 
-Without a suitable cell, nothing is rejected here: the brain reports that reason.
-"""
-
-import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from diegod.models.cluster.quotas import use_of
-from diegod.models.definitions.actions import disk_mb, memory_mb
-from diegod.models.definitions.resource_limits import Definition
-from diegod.models.deploy_errors import DeployError
-from diegod.models.errors import Reason
-from diegod.models.git.branches import TASK_PREFIX
+from diegod.specs.capacity import (
+    ClusterUse,
+    accepts_workloads,
+    capacity_for,
+    has_room,
+    lower_reservations,
+    quota_left_mb,
+)
 from diegod.v1.cell_pb2 import CellStatus
 from diegod.v1.definition_pb2 import TaskDefinition
-from diegod.v1.record_pb2 import Cell, Resources, Task
+from diegod.v1.record_pb2 import Task
 
 if TYPE_CHECKING:
     from diegod.client import Client
-
-#: The smallest reservation of memory or disk space that a fitted task gets.
-_RESERVED_MB_MIN = 16
-FREE_CAPACITY = "Stop another workload or lower its -m, or add a cell. See diegod cell ls"
-
-
-def image_cells(cells: Iterable[CellStatus], tags: Sequence[str] = ()) -> list[CellStatus]:
-    """Return the cells that run images, and require no other placement tags than these."""
-    return [
-        each
-        for each in cells
-        if "docker" in each.cell.rootfs_providers and {*each.cell.placement_tags} <= {*tags}
-    ]
-
-
-def accepts_workloads(cell: Cell) -> bool:
-    is_closed = cell.cordoned or cell.HasField("drain") or cell.unhealthy_reason
-    return cell.state == Cell.PRESENT and not (is_closed or cell.short_of_disk)
-
-
-def require_large_cell(
-    cells: Sequence[CellStatus], name: str, work: Definition, memory_flag: str, disk_flag: str
-) -> None:
-    """Raise DeployError if even an empty cell could not run it."""
-    for noun, needed_mb, sizes, flag in (
-        ("memory", memory_mb(work), [each.cell.capacity.memory_mb for each in cells], memory_flag),
-        ("disk space", disk_mb(work), [each.cell.capacity.disk_mb for each in cells], disk_flag),
-    ):
-        if sizes and needed_mb > max(sizes):
-            raise DeployError(
-                Reason.NOT_PLACED,
-                f"{name} cannot be placed: it needs {needed_mb} MB of {noun}, but the largest cell "
-                f"has {max(sizes)} MB. Lower {flag}, or add a larger cell",
-            )
-
-
-async def capacity_for(
-    client: "Client", cells: Sequence[CellStatus], task: TaskDefinition
-) -> tuple[Cell, Resources]:
-    """Return the cell that comes closest to the task's size, and its free capacity.
-
-    Other tasks and the extra instances of updates finish, so their reservations count as free.
-    """
-    free = {each.cell.cell_id: _minus(each.cell.capacity, each.used) for each in cells}
-    if not any(_share(each, task) >= 1 for each in free.values()):
-        free = {each.cell.cell_id: each.cell.capacity for each in cells}
-        rows = (x for x in await client.lrps.instances() if x.state in (x.CLAIMED, x.RUNNING))
-        lasting = (each for each in rows if each.cell_id in free and not each.stopping)
-        for row in {(x.process_guid, x.index): x for x in lasting}.values():
-            free[row.cell_id] = _minus(free[row.cell_id], row.needs.resources)
-        for each in (x for x in await _git_deployments(client) if x.cell_id in free):
-            free[each.cell_id] = _minus(free[each.cell_id], each.needs.resources)
-    best = max(cells, key=lambda each: _share(free[each.cell.cell_id], task)).cell
-    return best, free[best.cell_id]
 
 
 async def fit_task(
@@ -82,62 +26,17 @@ async def fit_task(
     task: TaskDefinition,
     limit_mb_min: int = 128,
 ) -> None:
-    """Lower the reservations to what is free. Raises DeployError if the cells are full.
-
-    The memory limit remains, except in a domain with a quota, where it equals the reservation.
-    The quota must leave at least `limit_mb_min`.
-    """
+    """See `lower_reservations`."""
     if not (available := [each for each in cells if accepts_workloads(each.cell)]):
         return
-    cell, free = await capacity_for(client, available, task)
-    for noun, free_mb in (("memory", free.memory_mb), ("disk space", free.disk_mb)):
-        if free_mb < _RESERVED_MB_MIN:
-            why = f"LRPs have reserved the {noun} of cell {cell.cell_id}"
-            raise DeployError(Reason.NOT_PLACED, f"{name} cannot be placed: {why}. {FREE_CAPACITY}")
-    if task.disk_mb > free.disk_mb:
-        task.disk_mb = free.disk_mb * 3 // 4
-    if (quota_mb := await free_quota_mb(client, task.domain)) is not None:
-        require_quota(task.domain, name, min(task.memory_mb, limit_mb_min), quota_mb)
-        task.memory_mb = min(task.memory_mb, free.memory_mb, quota_mb)
-    elif task.memory_mb > free.memory_mb:
-        task.container.memory_limit_mb = task.memory_mb
-        # With just over half, two such tasks run in turn, and an instance can still start.
-        task.memory_mb = free.memory_mb // 2 + 1
+    use, free_mb, domain = ClusterUse(), None, task.domain
+    if not has_room(available, task):
+        use = ClusterUse(await client.lrps.instances(), await _running_tasks(client))
+    if quota_mb := (await client.domains.quota(domain)).memory_mb:
+        lrps = await client.lrps.list(domain=domain)
+        free_mb = quota_left_mb(quota_mb, lrps, await _running_tasks(client, domain))
+    lower_reservations(task, name, capacity_for(available, task, use), free_mb, limit_mb_min)
 
 
-async def free_quota_mb(client: "Client", domain: str) -> int | None:
-    """Return the memory that the domain's LRPs leave of its quota, or None if it has no quota."""
-    if not (quota_mb := (await client.domains.quota(domain)).memory_mb):
-        return None
-    lrps = await client.lrps.list(domain=domain)
-    quota_mb -= sum(x.needs.resources.memory_mb for x in await _git_deployments(client, domain))
-    return max(0, quota_mb - sum(use_of(each).memory_mb for each in lrps))
-
-
-async def _git_deployments(client: "Client", domain: str = "") -> list[Task]:
-    """Return the running Git deployment tasks.
-
-    They wait for a build, so a build must not wait for their capacity.
-    """
-    tasks = await client.tasks.list(domain=domain, state=Task.RUNNING, without_elements=True)
-    return [each for each in tasks if re.fullmatch(f"{TASK_PREFIX}[0-9a-f]+", each.task_guid)]
-
-
-def require_quota(domain: str, name: str, needed_mb: int, free_mb: int) -> None:
-    if needed_mb > free_mb:
-        raise DeployError(
-            Reason.NOT_PLACED,
-            f"{name} needs {needed_mb} MB of memory, but the quota of domain {domain} leaves "
-            f"{free_mb} MB. Stop another workload or lower its -m, or let an admin raise the quota",
-        )
-
-
-def _share(free: Resources, task: TaskDefinition) -> float:
-    return min(free.memory_mb / max(1, task.memory_mb), free.disk_mb / max(1, task.disk_mb))
-
-
-def _minus(total: Resources, used: Resources) -> Resources:
-    return Resources(
-        memory_mb=max(0, total.memory_mb - used.memory_mb),
-        disk_mb=max(0, total.disk_mb - used.disk_mb),
-    )
+async def _running_tasks(client: "Client", domain: str = "") -> list[Task]:
+    return await client.tasks.list(domain=domain, state=Task.RUNNING, without_elements=True)

@@ -8,11 +8,11 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
-from diegod.engines.valkey_fault import transaction_alarms
 from diegod.models.cluster.alarms import alarm_text
 from diegod.models.definitions.image_reference import is_image
 from diegod.models.definitions.image_volumes import UNSAVED_DATA, is_persistent
 from diegod.models.hints.printable import one_line
+from diegod.status.valkey_fault import transaction_alarms
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.record_pb2 import DesiredLrp
 

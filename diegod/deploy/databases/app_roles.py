@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.bound_apps import binding_secret_keys, stored_bindings
-from diegod.deploy.databases.creation import new_password
 from diegod.deploy.databases.programs import require_read_only_roles, run_in_server, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
 from diegod.deploy.events import StepStarted
@@ -24,12 +23,17 @@ from diegod.specs.apps.bindings import used_bindings
 from diegod.specs.databases.binding_values import scheme_of
 from diegod.specs.databases.credentials import Binding, binding_keys, possible_bindings
 from diegod.specs.databases.named_bindings import bound_variables
-from diegod.v1.secret_pb2 import SetSecretReply
+from diegod.world import RandomIds
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
 _CAUSE = "diegod db unbind"
+
+
+def new_password() -> str:
+    """Return 122 random bits, in a form that needs no quoting in a URL."""
+    return RandomIds().new_id()
 
 
 async def grant_role(
@@ -69,15 +73,9 @@ async def grant_role(
     if binding.is_read_only:  # earlier tools would give it write access, and lack this program
         command, given = tool_command("passwords"), json.dumps({role: password})
     await run_in_server(client, database, f"create the role {role}", command, given)
-    await store_binding(client, database, binding.secret, role, password, cause)
-
-
-async def store_binding(
-    client: "Client", database: StoredDatabase, secret: str, role: str, password: str, cause: str
-) -> SetSecretReply:
-    values = database.engine.binding_values(database.name, role, password)
-    encoded = {key: value.encode() for key, value in values.items()}
-    return await client.secrets.set(secret, encoded, domain=database.domain, cause=cause)
+    forms = database.engine.binding_values(database.name, role, password)
+    encoded = {key: value.encode() for key, value in forms.items()}
+    await client.secrets.set(binding.secret, encoded, domain=database.domain, cause=cause)
 
 
 def roles_of(database: StoredDatabase, name: str) -> list[Binding]:
@@ -141,17 +139,5 @@ async def disable_role(client: "Client", database: StoredDatabase, key: str) -> 
     if any(each.state in (each.CLAIMED, each.RUNNING) and not each.stopping for each in rows):
         command = tool_command("roles", "remove", role)
         await run_in_server(client, database, f"disable the role {role}", command)
-    await _forget(client, database, [key])
-
-
-async def remove_credentials(client: "Client", database: StoredDatabase) -> None:
-    """Remove the secrets and passwords of all bindings, before the server is removed."""
-    for each in await stored_bindings(client, database):
-        await or_none(client.secrets.remove(each.secret, domain=database.domain, cause=_CAUSE))
-    if keys := binding_keys(database.secret.keys):
-        await _forget(client, database, sorted(keys))
-
-
-async def _forget(client: "Client", database: StoredDatabase, keys: list[str]) -> None:
     name, domain = database.secret.name, database.domain
-    await or_none(client.secrets.set(name, {}, domain=domain, removed_keys=keys, cause=_CAUSE))
+    await or_none(client.secrets.set(name, {}, domain=domain, removed_keys=[key], cause=_CAUSE))

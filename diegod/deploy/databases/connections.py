@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from diegod.database_tools.layout import GUEST_MARK, READER_PREFIX
 from diegod.deploy.caller import Caller
-from diegod.deploy.databases.creation import new_password
+from diegod.deploy.databases.app_roles import new_password
 from diegod.deploy.databases.programs import (
     require_current_tools,
     require_read_only_roles,
@@ -18,10 +18,10 @@ from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.forwarding.relay import PortForwarder
 from diegod.deploy.forwarding.target import ForwardTarget
 from diegod.deploy.waiting.task_follower import cancel_all
-from diegod.deploy.waiting.task_result import last_lines
 from diegod.models.databases.servers import tool_command
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
+from diegod.models.hints.printable import last_lines
 from diegod.v1.record_pb2 import ActualLrp
 
 if TYPE_CHECKING:

@@ -14,10 +14,9 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.databases.programs import run_in_server, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.events import UploadProgress
-from diegod.deploy.waiting.task_result import last_lines
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
-from diegod.models.hints.printable import one_line
+from diegod.models.hints.printable import last_lines, one_line
 from diegod.models.quantities import amount
 from diegod.world.atomic_files import sync_directory
 

@@ -25,23 +25,22 @@ from diegod.database_tools.layout import (
 )
 from diegod.database_tools.row_security import CHOICE
 from diegod.deploy.caller import Caller
-from diegod.deploy.checks.capacity import fit_task, image_cells
-from diegod.deploy.databases.configuration import warn_of_lost_settings
-from diegod.deploy.databases.creation import DatabaseOptions, create_database
+from diegod.deploy.checks.capacity import fit_task
 from diegod.deploy.databases.dump_upload import DumpUpload, open_dump
-from diegod.deploy.databases.programs import running_server
+from diegod.deploy.databases.operations import DatabaseOptions, create_database, remove_database
+from diegod.deploy.databases.programs import run_in_server, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
-from diegod.deploy.databases.removal import remove_database
 from diegod.deploy.events import UploadProgress
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.waiting.task_follower import TaskFollower, cancel_all
-from diegod.deploy.waiting.task_result import last_lines
 from diegod.engines.registry import installed_engines
 from diegod.models.databases.servers import tool_command
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
-from diegod.models.hints.printable import one_line
+from diegod.models.hints.printable import last_lines, one_line
 from diegod.models.limits import MINUTE_MS
+from diegod.specs.capacity import image_cells
+from diegod.specs.databases.configuration import lost_settings_warning, unknown_settings_note
 from diegod.specs.databases.definitions import CONSOLE_KEY, tool_task
 from diegod.specs.databases.tool_bundle import mount_plugin_tools
 from diegod.status.workload_texts import failure_text
@@ -112,7 +111,7 @@ async def import_dump(
                 f"warning: unlike {name}, {new_name} has only a local repository. Run: {fix}"
             )
         if new_name:
-            await warn_of_lost_settings(caller, client, original, database)
+            await _warn_of_lost_settings(caller, client, original, database)
             caller.note(f"To switch all workloads to {new_name}: {_switch_command(database, name)}")
         return result
     if task.exit_status == HAS_TABLES:
@@ -125,12 +124,25 @@ async def import_dump(
         why = f"the import into {database.name} failed, and changed nothing"
         if is_new:
             try:
-                await remove_database(caller, client, database, delete_data=True)
+                await remove_database(caller, client, database.name, delete_data=True)
             except DomainError as error:
                 caller.warn(f"the empty database {database.name} remains: {error.message}")
     elif database.engine.tools:  # only PostgreSQL loads into another database first
         why += ". The database can have a part of the dump, so import it again"
     raise DeployError(Reason.FAILED, why, last_lines(run.errors))
+
+
+async def _warn_of_lost_settings(
+    caller: Caller, client: "Client", source: StoredDatabase, copy: StoredDatabase
+) -> None:
+    what, command = "list its settings", tool_command("overrides", "unrecorded")
+    try:
+        listed = [await run_in_server(client, each, what, command) for each in (source, copy)]
+    except DomainError:
+        caller.note(unknown_settings_note(source.name, copy.name))
+        return
+    if warning := lost_settings_warning(source.name, copy.record, *listed):
+        caller.warn(warning)
 
 
 def _require_import(database: StoredDatabase) -> StoredDatabase:

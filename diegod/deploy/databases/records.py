@@ -1,35 +1,23 @@
-"""Reads a database's record together with its parts, and updates the record."""
+"""Reads a database's record together with its parts."""
 
 import asyncio
 from collections.abc import Iterable, Iterator
-from copy import deepcopy
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.engines.registry import engine_of, why_missing
-from diegod.models.databases.names import PREFIX, volume_name
-from diegod.models.databases.records import (
-    StoredParts,
-    data_format_of,
-    followed,
-    new_record,
-    set_configuration,
-)
+from diegod.models.databases.names import PREFIX, short_command, volume_name
+from diegod.models.databases.records import StoredParts, data_format_of, no_server
 from diegod.models.databases.servers import is_server
-from diegod.models.deploy_errors import DeployError
-from diegod.models.errors import Reason
+from diegod.models.deploy_errors import DeployError, as_deploy_error
+from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import name_of
-from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs.databases.engine import ManagedEngine
 from diegod.v1.database_pb2 import (
     Database,
-    DatabaseConfiguration,
-    DatabaseImage,
-    DatabaseOperation,
-    UpdateDatabaseRequest,
 )
 from diegod.v1.record_pb2 import DesiredLrp
 from diegod.v1.secret_pb2 import Secret
@@ -76,8 +64,7 @@ class StoredDatabase:
     @property
     def cell_id(self) -> str:
         """The cell that has its data, or "" if none is chosen yet."""
-        volume = (self.volume or VolumeStatus()).volume
-        return volume.folders[0].cell_id if volume.folders else volume.cell_id
+        return self.parts.cell_id
 
     @property
     def cell_ids(self) -> dict[int, str]:
@@ -90,45 +77,26 @@ class StoredDatabase:
 
     def with_server(self, lrp: DesiredLrp | None) -> "StoredDatabase":
         """Return the database with a server that was read later, or with its definition."""
-        new, since = replace(self, lrp=lrp), self.secret.since
-        record = followed(self.record, self.parts, new.parts, since, "")
-        return replace(new, record=record, known_engine=self._engine_for(record))
-
-    def configured(self, configuration: DatabaseConfiguration) -> "StoredDatabase":
-        """Return the database with other settings and extensions, for its next server."""
-        record = deepcopy(self.record)
-        set_configuration(record, configuration)
-        return replace(self, record=record, known_engine=self._engine_for(record))
-
-    def wanted(self, image: DatabaseImage, memory_mb: int) -> Database:
-        """Return a copy of the record with these values."""
-        record = deepcopy(self.record)
-        record.image.CopyFrom(image)
-        record.memory_mb = memory_mb
-        return record
+        return replace(self, lrp=lrp)
 
     def command(self, verb: str, *arguments: str) -> str:
         """Return a command for a message, such as `diegod db show NAME` for the verb "db show"."""
-        domain = () if self.domain == DEFAULT_DOMAIN else ("-d", self.domain)
-        return " ".join(("diegod", verb, self.name, *arguments, *domain))
-
-    def _engine_for(self, record: Database) -> ManagedEngine | None:
-        return self.known_engine and self.known_engine.with_extensions(record.extensions)
+        return short_command(self.record, verb, *arguments)
 
     def require_engine(self) -> ManagedEngine:
         if self.known_engine is None:
-            why = f"database {self.name} is {self.record.data_format}, but {self.missing_plugin}"
-            raise DeployError(Reason.RESOURCE_CONFLICT, why)
+            raise missing_engine(self.record)
         return self.known_engine
 
     def require_lrp(self) -> DesiredLrp:
         if self.lrp is None:
-            raise DeployError(
-                Reason.RESOURCE_CONFLICT,
-                f"database {self.name} has no server, because it was removed or is incomplete. "
-                f"To start it with its data: {self.command('db create')}",
-            )
+            raise no_server(self.record)
         return self.lrp
+
+
+def missing_engine(record: Database) -> DeployError:
+    why = f"database {record.name} is {record.data_format}, but {why_missing(record.engine)}"
+    return DeployError(Reason.RESOURCE_CONFLICT, why)
 
 
 def databases_of(
@@ -137,16 +105,15 @@ def databases_of(
     volumes: Iterable[VolumeStatus],
     lrps: Iterable[DesiredLrp],
 ) -> Iterator[StoredDatabase]:
-    """Join the records with their parts. A record that is not listed is derived from them."""
+    """Join the records with their parts."""
     known = {(each.domain, each.name): each for each in records}
     stored = {(each.volume.domain, each.volume.name): each for each in volumes}
     servers = {(x.domain, name_of(x)): x for x in lrps if is_server(x, name_of(x))}
     for secret in filter(data_format_of, secrets):
         key = secret.domain, secret.name.removeprefix(PREFIX)
         status, lrp = stored.get((secret.domain, volume_name(*key))), servers.get(key)
-        parts = StoredParts(secret, status.volume if status else None, lrp)
-        record = known.get(key) or new_record(parts)
-        yield StoredDatabase(record, engine_of(record), secret, status, lrp)
+        if record := known.get(key):
+            yield StoredDatabase(record, engine_of(record), secret, status, lrp)
 
 
 async def list_databases(
@@ -175,6 +142,12 @@ async def find_database(
     listed = await list_databases(client, domain, with_reports=with_reports)
     known = {each.name: each for each in listed}
     if (found := known.get(name)) is None:
+        # For 0.6 only: its members lack this method, whose error also names a failed creation.
+        try:
+            await client.databases.get(name, domain=domain)
+        except DomainError as error:
+            if error.reason is Reason.RESOURCE_NOT_FOUND:
+                raise as_deploy_error(error) from None
         near = closest(name, known)
         raise DeployError(
             Reason.RESOURCE_NOT_FOUND,
@@ -184,19 +157,3 @@ async def find_database(
     if found.lrp is None:
         return found
     return found.with_server((await client.lrps.get(found.lrp.process_guid)).desired_lrp)
-
-
-async def update_record(
-    client: "Client", database: StoredDatabase, changes: UpdateDatabaseRequest
-) -> None:
-    changes.domain, changes.name, changes.cause = database.domain, database.name, "diegod db"
-    await client.databases.update(changes)
-
-
-async def record_operation(
-    client: "Client", database: StoredDatabase, kind: DatabaseOperation.Kind.ValueType
-) -> None:
-    """Record that an operation starts. The BBS clears it when the parts show its result."""
-    await update_record(
-        client, database, UpdateDatabaseRequest(operation=DatabaseOperation(kind=kind))
-    )

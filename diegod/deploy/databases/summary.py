@@ -11,13 +11,14 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from diegod.database_tools.layout import MEMBERS, REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.sessions import DatabaseSession, session_of
-from diegod.engines.valkey_fault import transaction_alarms
 from diegod.models.databases.failovers import cause_text
+from diegod.models.databases.operations import operation_name
 from diegod.models.replication.directories import is_replicated
 from diegod.specs.databases.credentials import Binding
 from diegod.specs.databases.tool_bundle import plugin_tools_version
-from diegod.status.database_notes import finishing_command, operation_name, plugin_tools_note
+from diegod.status.database_notes import failover_obstacle, finishing_command, plugin_tools_note
 from diegod.status.replicas import IsPresent
+from diegod.status.valkey_fault import transaction_alarms
 from diegod.status.volume_alarms import ready_replicas
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.database_pb2 import (
@@ -206,7 +207,7 @@ def summary_of(
         replica_cell_ids=tuple(ready_replicas(directory, is_present)),
         tools_version=(record.tools_version if database.lrp else 0) or None,
         image_checked_at=_time(record.image.checked_at) if database.lrp else None,
-        operation=operation_name(record),
+        operation=operation_name(record.operation),
         operation_command=finishing_command(record),
         settings=dict(sorted(record.settings.items())),
         extensions=tuple(record.extensions),
@@ -276,16 +277,9 @@ def _with_members(
         members.append(DatabaseMember(index, cells.get(index, ""), role, lag_bytes))
     primary = next((each.cell_id for each in members if each.role == "primary"), "")
     needed = tuple(sorted(each for each in cells.values() if each in bbs_needs))
-    # The cells and the BBS route the apps to a new primary.
-    obstacles = (
-        database.record.operation.kind == DatabaseOperation.CONVERT
-        and "its conversion is unfinished",
-        not primary and "no member reports that it is the primary",
-        *(f"cell {each} is missing" for each in status.missing_cells),
-        report.failover_obstacle,
-        needed and f"the BBS would have no majority without {' or '.join(needed)}",
-    )
-    obstacle = next((each for each in obstacles if each), "")
+    obstacle = failover_obstacle(status, report, needed)
+    if database.record.operation.kind == DatabaseOperation.CONVERT:
+        obstacle = "its conversion is unfinished"
     state, known = summary.state, database.record.primary
     if is_up and not primary:  # a primary that is ready can still be unable to report
         is_ready = known.cell_id and not known.HasField("lost_at")

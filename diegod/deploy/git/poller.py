@@ -12,7 +12,7 @@ from diegod.builders.git_image import runner_image_task
 from diegod.client.file_layers import PackingError, pack_layer
 from diegod.contracts.builder import BuildError
 from diegod.deploy.caller import Caller
-from diegod.deploy.checks.capacity import fit_task, image_cells
+from diegod.deploy.checks.capacity import fit_task
 from diegod.deploy.events import StepStarted
 from diegod.deploy.git.runner_source import (
     client_plugins,
@@ -20,18 +20,19 @@ from diegod.deploy.git.runner_source import (
     requirements,
     source_entries,
 )
-from diegod.deploy.lookup.builds import usable_build
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.waiting.lrps import wait_until_gone
 from diegod.deploy.waiting.pulls import pulls_reported
 from diegod.deploy.waiting.task_result import await_task
 from diegod.deploy.waiting.workloads import wait_for_workloads
+from diegod.models.definitions.built_images import usable_build
 from diegod.models.definitions.features import GIT_VERSION_TAG
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.git.branches import POLLER
 from diegod.models.network.workload_names import name_of
+from diegod.specs.capacity import image_cells
 from diegod.specs.git.workloads import poller_definition
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Task
@@ -131,7 +132,8 @@ async def _build(caller: Caller, client: "Client", domain: str) -> Task:
     recipe = sha256(definition.SerializeToString(deterministic=True)).hexdigest()[:8]
     prefix = f"git-image-{recipe}-"
     tasks = await client.tasks.list(domain=domain, without_elements=True)
-    task = await usable_build(client, [each for each in tasks if each.task_guid.startswith(prefix)])
+    builds = [each for each in tasks if each.task_guid.startswith(prefix)]
+    task = usable_build(builds, await client.imported_images.overview())
     if task is None or not task.built_image:
         caller.report(StepStarted(f"Building the image that runs Git for domain {domain}"))
     if task is None:

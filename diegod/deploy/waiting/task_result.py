@@ -7,7 +7,7 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.waiting.task_follower import TaskFollower
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
-from diegod.models.hints.printable import one_line
+from diegod.models.hints.printable import last_lines
 from diegod.status.workload_texts import failure_text
 from diegod.v1.record_pb2 import Task
 
@@ -15,7 +15,6 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _TAIL_BYTES = 8192
-_TAIL_LINES = 15
 
 
 async def await_task(
@@ -38,8 +37,3 @@ async def await_task(
         why = failure_text(task, task.definition)
         raise DeployError(Reason.FAILED, f"{subject} {why}", last_lines(tail))
     return task
-
-
-def last_lines(output: bytes | bytearray) -> list[str]:
-    lines = output.decode(errors="replace").splitlines()
-    return [one_line(each.removeprefix("error: ")) for each in lines if each.strip()][-_TAIL_LINES:]

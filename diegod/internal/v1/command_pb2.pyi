@@ -4016,6 +4016,7 @@ class Command(_message.Message):
     LOCK_NAME_FIELD_NUMBER: _builtins.int
     LOCK_TOKEN_FIELD_NUMBER: _builtins.int
     APP_LOCK_TOKEN_FIELD_NUMBER: _builtins.int
+    DATABASE_STEP_FIELD_NUMBER: _builtins.int
     DESIRE_TASK_FIELD_NUMBER: _builtins.int
     CANCEL_TASK_FIELD_NUMBER: _builtins.int
     DELETE_TASK_FIELD_NUMBER: _builtins.int
@@ -4138,6 +4139,8 @@ class Command(_message.Message):
     SAVE_GIT_CONNECTION_FIELD_NUMBER: _builtins.int
     UPDATE_DATABASE_FIELD_NUMBER: _builtins.int
     REPORT_WITHDRAWAL_FIELD_NUMBER: _builtins.int
+    START_DATABASE_OPERATION_FIELD_NUMBER: _builtins.int
+    SAVE_DATABASE_OPERATION_FIELD_NUMBER: _builtins.int
     TELL_ALERTS_FIELD_NUMBER: _builtins.int
     REGISTER_ROUTER_FIELD_NUMBER: _builtins.int
     JOIN_NETWORK_FIELD_NUMBER: _builtins.int
@@ -4165,6 +4168,10 @@ class Command(_message.Message):
     lock_token: _builtins.int
     app_lock_token: _builtins.int
     """If not 0, a command for a task or an LRP is rejected unless the sender holds the lock of its app"""
+    @_builtins.property
+    def database_step(self) -> Global___DatabaseStep:
+        """If set, the command is rejected unless that operation is still at that step"""
+
     @_builtins.property
     def desire_task(self) -> Global___DesireTask: ...
     @_builtins.property
@@ -4410,6 +4417,10 @@ class Command(_message.Message):
     @_builtins.property
     def report_withdrawal(self) -> Global___ReportWithdrawal: ...
     @_builtins.property
+    def start_database_operation(self) -> Global___StartDatabaseOperation: ...
+    @_builtins.property
+    def save_database_operation(self) -> Global___SaveDatabaseOperation: ...
+    @_builtins.property
     def tell_alerts(self) -> Global___TellAlerts: ...
     @_builtins.property
     def register_router(self) -> Global___RegisterRouter: ...
@@ -4445,6 +4456,7 @@ class Command(_message.Message):
         lock_name: _builtins.str = ...,
         lock_token: _builtins.int = ...,
         app_lock_token: _builtins.int = ...,
+        database_step: Global___DatabaseStep | None = ...,
         desire_task: Global___DesireTask | None = ...,
         cancel_task: Global___CancelTask | None = ...,
         delete_task: Global___DeleteTask | None = ...,
@@ -4567,6 +4579,8 @@ class Command(_message.Message):
         save_git_connection: Global___SaveGitConnection | None = ...,
         update_database: Global___UpdateDatabase | None = ...,
         report_withdrawal: Global___ReportWithdrawal | None = ...,
+        start_database_operation: Global___StartDatabaseOperation | None = ...,
+        save_database_operation: Global___SaveDatabaseOperation | None = ...,
         tell_alerts: Global___TellAlerts | None = ...,
         register_router: Global___RegisterRouter | None = ...,
         join_network: Global___JoinNetwork | None = ...,
@@ -4580,11 +4594,11 @@ class Command(_message.Message):
         offer_promotion: Global___OfferPromotion | None = ...,
         report_set_aside: Global___ReportSetAside | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["accept_volume_loss", b"accept_volume_loss", "acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "discard_set_aside", b"discard_set_aside", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "extend_array", b"extend_array", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "move_routes", b"move_routes", "move_volume", b"move_volume", "offer_promotion", b"offer_promotion", "place_instance", b"place_instance", "place_task", b"place_task", "plan_replication", b"plan_replication", "port_forward", b"port_forward", "raise_format", b"raise_format", "reconcile_array", b"reconcile_array", "record_certificate", b"record_certificate", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_primary", b"report_primary", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_repository", b"report_repository", "report_set_aside", b"report_set_aside", "report_volume_backup", b"report_volume_backup", "report_withdrawal", b"report_withdrawal", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_all", b"revoke_all", "revoke_credential", b"revoke_credential", "run_backup", b"run_backup", "save_authority", b"save_authority", "save_git_connection", b"save_git_connection", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "settle_release", b"settle_release", "sign_in", b"sign_in", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "update_database", b"update_database", "update_volume", b"update_volume", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["accept_volume_loss", b"accept_volume_loss", "acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "database_step", b"database_step", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "discard_set_aside", b"discard_set_aside", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "extend_array", b"extend_array", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "move_routes", b"move_routes", "move_volume", b"move_volume", "offer_promotion", b"offer_promotion", "place_instance", b"place_instance", "place_task", b"place_task", "plan_replication", b"plan_replication", "port_forward", b"port_forward", "raise_format", b"raise_format", "reconcile_array", b"reconcile_array", "record_certificate", b"record_certificate", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_primary", b"report_primary", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_repository", b"report_repository", "report_set_aside", b"report_set_aside", "report_volume_backup", b"report_volume_backup", "report_withdrawal", b"report_withdrawal", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_all", b"revoke_all", "revoke_credential", b"revoke_credential", "run_backup", b"run_backup", "save_authority", b"save_authority", "save_database_operation", b"save_database_operation", "save_git_connection", b"save_git_connection", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "settle_release", b"settle_release", "sign_in", b"sign_in", "skip_slots", b"skip_slots", "start_database_operation", b"start_database_operation", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "update_database", b"update_database", "update_volume", b"update_volume", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["accept_volume_loss", b"accept_volume_loss", "acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "app_lock_token", b"app_lock_token", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "credential_id", b"credential_id", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "discard_set_aside", b"discard_set_aside", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "extend_array", b"extend_array", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_routes", b"move_routes", "move_volume", b"move_volume", "offer_promotion", b"offer_promotion", "place_instance", b"place_instance", "place_task", b"place_task", "plan_replication", b"plan_replication", "port_forward", b"port_forward", "raise_format", b"raise_format", "reconcile_array", b"reconcile_array", "record_certificate", b"record_certificate", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_primary", b"report_primary", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_repository", b"report_repository", "report_set_aside", b"report_set_aside", "report_volume_backup", b"report_volume_backup", "report_withdrawal", b"report_withdrawal", "request_digest", b"request_digest", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_all", b"revoke_all", "revoke_credential", b"revoke_credential", "run_backup", b"run_backup", "save_authority", b"save_authority", "save_git_connection", b"save_git_connection", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "settle_release", b"settle_release", "sign_in", b"sign_in", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "update_database", b"update_database", "update_volume", b"update_volume", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accept_volume_loss", b"accept_volume_loss", "acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "app_lock_token", b"app_lock_token", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "credential_id", b"credential_id", "database_step", b"database_step", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "discard_set_aside", b"discard_set_aside", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "extend_array", b"extend_array", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_routes", b"move_routes", "move_volume", b"move_volume", "offer_promotion", b"offer_promotion", "place_instance", b"place_instance", "place_task", b"place_task", "plan_replication", b"plan_replication", "port_forward", b"port_forward", "raise_format", b"raise_format", "reconcile_array", b"reconcile_array", "record_certificate", b"record_certificate", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_primary", b"report_primary", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_repository", b"report_repository", "report_set_aside", b"report_set_aside", "report_volume_backup", b"report_volume_backup", "report_withdrawal", b"report_withdrawal", "request_digest", b"request_digest", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_all", b"revoke_all", "revoke_credential", b"revoke_credential", "run_backup", b"run_backup", "save_authority", b"save_authority", "save_database_operation", b"save_database_operation", "save_git_connection", b"save_git_connection", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "settle_release", b"settle_release", "sign_in", b"sign_in", "skip_slots", b"skip_slots", "start_database_operation", b"start_database_operation", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "update_database", b"update_database", "update_volume", b"update_volume", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "extend_array", "reconcile_array", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_maintenance", "set_isolation_default", "review_cell_isolation", "port_forward", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "move_routes", "autoscale_lrp", "lock_app", "renew_app_lock", "unlock_app", "update_app", "add_release", "finish_release", "remove_app", "continue_app_removal", "expire_app_lock", "expire_app", "settle_release", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "recover_volume", "assign_refill", "report_refill", "report_volume_backup", "report_repository", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "set_setting", "unset_setting", "set_up_backups", "turn_off_backups", "export_recovery_file", "confirm_recovery_file", "report_backup", "remove_backups", "run_backup", "save_user", "remove_user", "create_credential", "revoke_credential", "record_certificate", "revoke_all", "sign_in", "save_git_connection", "update_database", "report_withdrawal", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder", "update_volume", "accept_volume_loss", "discard_set_aside", "plan_replication", "report_primary", "offer_promotion", "report_set_aside"]  # noqa: Y015
+    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "extend_array", "reconcile_array", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_maintenance", "set_isolation_default", "review_cell_isolation", "port_forward", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "move_routes", "autoscale_lrp", "lock_app", "renew_app_lock", "unlock_app", "update_app", "add_release", "finish_release", "remove_app", "continue_app_removal", "expire_app_lock", "expire_app", "settle_release", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "recover_volume", "assign_refill", "report_refill", "report_volume_backup", "report_repository", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "set_setting", "unset_setting", "set_up_backups", "turn_off_backups", "export_recovery_file", "confirm_recovery_file", "report_backup", "remove_backups", "run_backup", "save_user", "remove_user", "create_credential", "revoke_credential", "record_certificate", "revoke_all", "sign_in", "save_git_connection", "update_database", "report_withdrawal", "start_database_operation", "save_database_operation", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder", "update_volume", "accept_volume_loss", "discard_set_aside", "plan_replication", "report_primary", "offer_promotion", "report_set_aside"]  # noqa: Y015
     _WhichOneofArgType_command: _TypeAlias = _typing.Literal["command", b"command"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_command) -> _WhichOneofReturnType_command | None: ...
 
@@ -4792,6 +4806,206 @@ class ReportWithdrawal(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ReportWithdrawal: _TypeAlias = ReportWithdrawal  # noqa: Y015
+
+@_typing.final
+class StoredDatabaseOperation(_message.Message):
+    """An operation, with all that another leader needs to continue it."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    OPERATION_FIELD_NUMBER: _builtins.int
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    STEP_FIELD_NUMBER: _builtins.int
+    IS_UNDOING_FIELD_NUMBER: _builtins.int
+    SUSPENDED_FIELD_NUMBER: _builtins.int
+    PLUGIN_FIELD_NUMBER: _builtins.int
+    REPOSITORY_FIELD_NUMBER: _builtins.int
+    SEED_FIELD_NUMBER: _builtins.int
+    IS_NEW_FIELD_NUMBER: _builtins.int
+    IS_PREVIEW_FIELD_NUMBER: _builtins.int
+    IS_PATCH_FIELD_NUMBER: _builtins.int
+    TASK_GUID_FIELD_NUMBER: _builtins.int
+    IMAGE_FIELD_NUMBER: _builtins.int
+    SECRET_VERSION_FIELD_NUMBER: _builtins.int
+    KEYS_FIELD_NUMBER: _builtins.int
+    FAILURES_FIELD_NUMBER: _builtins.int
+    LOST_CELL_IDS_FIELD_NUMBER: _builtins.int
+    SAME_PACKAGES_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    request_id: _builtins.str
+    step: _builtins.str
+    """The name of the current step. Empty: the first"""
+    is_undoing: _builtins.bool
+    """It has failed, and removes what it has created"""
+    seed: _builtins.str
+    """Its passwords and keys are derived from it, so a repeated step has the same ones"""
+    is_new: _builtins.bool
+    """It has created the record"""
+    is_preview: _builtins.bool
+    is_patch: _builtins.bool
+    """The request had no options"""
+    task_guid: _builtins.str
+    """The task of the current step"""
+    secret_version: _builtins.int
+    """The version of the secret that has its new repository"""
+    @_builtins.property
+    def operation(self) -> _database_pb2.DatabaseOperation: ...
+    @_builtins.property
+    def suspended(self) -> _database_pb2.DatabaseOperation:
+        """An unfinished one, which waits for a user again afterwards"""
+
+    @_builtins.property
+    def plugin(self) -> _database_pb2.DatabaseEngineDescription:
+        """These three are cleared when it ends."""
+
+    @_builtins.property
+    def repository(self) -> _backup_pb2.BackupDestination: ...
+    @_builtins.property
+    def image(self) -> _database_pb2.DatabaseImage:
+        """For the next server"""
+
+    @_builtins.property
+    def keys(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """For a rotation: the keys of the passwords"""
+
+    @_builtins.property
+    def failures(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """For a rotation: the restarts that have failed"""
+
+    @_builtins.property
+    def lost_cell_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """For a recovery"""
+
+    @_builtins.property
+    def same_packages(self) -> _database_pb2.DatabaseImage:
+        """See UpdateDatabaseRequest"""
+
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        operation: _database_pb2.DatabaseOperation | None = ...,
+        request_id: _builtins.str = ...,
+        step: _builtins.str = ...,
+        is_undoing: _builtins.bool = ...,
+        suspended: _database_pb2.DatabaseOperation | None = ...,
+        plugin: _database_pb2.DatabaseEngineDescription | None = ...,
+        repository: _backup_pb2.BackupDestination | None = ...,
+        seed: _builtins.str = ...,
+        is_new: _builtins.bool = ...,
+        is_preview: _builtins.bool = ...,
+        is_patch: _builtins.bool = ...,
+        task_guid: _builtins.str = ...,
+        image: _database_pb2.DatabaseImage | None = ...,
+        secret_version: _builtins.int = ...,
+        keys: _abc.Iterable[_builtins.str] | None = ...,
+        failures: _abc.Iterable[_builtins.str] | None = ...,
+        lost_cell_ids: _abc.Iterable[_builtins.str] | None = ...,
+        same_packages: _database_pb2.DatabaseImage | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["image", b"image", "operation", b"operation", "plugin", b"plugin", "repository", b"repository", "same_packages", b"same_packages", "suspended", b"suspended"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "failures", b"failures", "image", b"image", "is_new", b"is_new", "is_patch", b"is_patch", "is_preview", b"is_preview", "is_undoing", b"is_undoing", "keys", b"keys", "lost_cell_ids", b"lost_cell_ids", "name", b"name", "operation", b"operation", "plugin", b"plugin", "repository", b"repository", "request_id", b"request_id", "same_packages", b"same_packages", "secret_version", b"secret_version", "seed", b"seed", "step", b"step", "suspended", b"suspended", "task_guid", b"task_guid"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___StoredDatabaseOperation: _TypeAlias = StoredDatabaseOperation  # noqa: Y015
+
+@_typing.final
+class DatabaseStep(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    OPERATION_ID_FIELD_NUMBER: _builtins.int
+    REVISION_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    operation_id: _builtins.int
+    revision: _builtins.int
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        operation_id: _builtins.int = ...,
+        revision: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "name", b"name", "operation_id", b"operation_id", "revision", b"revision"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DatabaseStep: _TypeAlias = DatabaseStep  # noqa: Y015
+
+@_typing.final
+class StartDatabaseOperation(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    STORED_FIELD_NUMBER: _builtins.int
+    RECORD_REVISION_FIELD_NUMBER: _builtins.int
+    REPLACED_REVISION_FIELD_NUMBER: _builtins.int
+    SECRET_FIELD_NUMBER: _builtins.int
+    OPTIONS_FIELD_NUMBER: _builtins.int
+    record_revision: _builtins.int
+    """Of the record that the request was checked against"""
+    replaced_revision: _builtins.int
+    """Of that record's operation"""
+    @_builtins.property
+    def stored(self) -> Global___StoredDatabaseOperation:
+        """It replaces the record's operation"""
+
+    @_builtins.property
+    def secret(self) -> Global___SaveSecret:
+        """For a new database"""
+
+    @_builtins.property
+    def options(self) -> _database_pb2.Database:
+        """For a database without data: its sizes, settings and extensions"""
+
+    def __init__(
+        self,
+        *,
+        stored: Global___StoredDatabaseOperation | None = ...,
+        record_revision: _builtins.int = ...,
+        replaced_revision: _builtins.int = ...,
+        secret: Global___SaveSecret | None = ...,
+        options: _database_pb2.Database | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["options", b"options", "secret", b"secret", "stored", b"stored"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["options", b"options", "record_revision", b"record_revision", "replaced_revision", b"replaced_revision", "secret", b"secret", "stored", b"stored"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___StartDatabaseOperation: _TypeAlias = StartDatabaseOperation  # noqa: Y015
+
+@_typing.final
+class SaveDatabaseOperation(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    STORED_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def stored(self) -> Global___StoredDatabaseOperation:
+        """With the revision of the operation that it replaces"""
+
+    def __init__(
+        self,
+        *,
+        stored: Global___StoredDatabaseOperation | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["stored", b"stored"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["stored", b"stored"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SaveDatabaseOperation: _TypeAlias = SaveDatabaseOperation  # noqa: Y015
 
 @_typing.final
 class UpdateDatabase(_message.Message):

@@ -31,6 +31,14 @@ def primary_of(rows: Iterable[ActualLrp]) -> ActualLrp | None:
     return row if row and row.presence != row.SUSPECT else None
 
 
+def serving_instance(rows: Iterable[ActualLrp], *, has_members: bool) -> ActualLrp | None:
+    """Return the only server, or the primary, if it can run a command."""
+    for each in filter(None, [primary_of(rows)] if has_members else rows):
+        if each.state == each.RUNNING and each.presence != each.SUSPECT and not each.stopping:
+            return each
+    return None
+
+
 def follow_primary(record: Database, rows: Collection[ActualLrp], now: Timestamp) -> None:
     """Update the record in place. `rows` are all instances of its LRP."""
     known, row = record.primary, primary_of(rows)

@@ -5,6 +5,7 @@ import shlex
 from hashlib import sha256
 
 from diegod.models.limits import DATABASE_NAME_BYTES_MAX
+from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.v1.database_pb2 import Database
 
 PREFIX = "db_"
@@ -54,3 +55,9 @@ def trial_name(domain: str, name: str) -> str:
 def database_command(database: Database, verb: str, *arguments: str) -> str:
     """Return a command for a message, such as `diegod db show NAME -d DOMAIN` for "db show"."""
     return shlex.join(("diegod", *verb.split(), database.name, *arguments, "-d", database.domain))
+
+
+def short_command(database: Database, verb: str, *arguments: str) -> str:
+    """Like `database_command`, but it omits the default domain, and quotes nothing."""
+    domain = () if database.domain == DEFAULT_DOMAIN else ("-d", database.domain)
+    return " ".join(("diegod", verb, database.name, *arguments, *domain))

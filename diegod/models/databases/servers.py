@@ -24,6 +24,8 @@ TOOLS_FILE = f"{layout.TOOLS}/{TOOLS_PACKAGE}/__init__.py"
 TOOLS_HEADER = "# diegod database tools, version "
 #: Release 0.5 mounted each module as a file.
 UNBUNDLED_VERSION = 1
+#: The first tools with read-only roles, temporary roles, rotation and settings.
+ROLES_TOOLS_VERSION = 3
 
 
 def tool_command(module: str, *arguments: str) -> list[str]:

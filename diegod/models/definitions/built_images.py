@@ -8,10 +8,13 @@ domain and every cell can verify it.
 """
 
 import re
+from collections.abc import Iterable
 from typing import TypeGuard
 
 from diegod.models.definitions.image_reference import RegistryImage, registry_image
 from diegod.v1.definition_pb2 import TaskDefinition
+from diegod.v1.imported_image_pb2 import ListImportedImagesReply
+from diegod.v1.record_pb2 import Task
 
 HOST = "diegod.invalid"
 PREFIX = f"docker://{HOST}/"
@@ -50,3 +53,16 @@ def platform_constraints(rootfs: str) -> list[str]:
 
 def _component(name: str) -> str:
     return "-".join(re.findall("[a-z0-9]+", name.lower()[:_COMPONENT_CHARS_MAX])) or "image"
+
+
+def usable_build(
+    builds: Iterable[Task], found: ListImportedImagesReply, *, fresh: bool = False
+) -> Task | None:
+    """Return the newest build that is in progress, or whose image a connected cell stores."""
+    cells = {each.cell_id for each in found.cells}
+    stored = {each.digest for each in found.images if cells.intersection(each.cell_ids)}
+    for task in sorted(builds, key=lambda each: -each.provenance.revision):
+        has_image = task.built_image.rpartition("@")[2] in stored
+        if task.state in (Task.PENDING, Task.RUNNING) or (has_image and not fresh):
+            return task
+    return None

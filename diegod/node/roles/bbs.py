@@ -12,6 +12,7 @@ from diegod.config.schema import Settings
 from diegod.models.network.host_port import join_host_port
 from diegod.node.member_parts import failures
 from diegod.node.member_parts.dashboard import DashboardProcess
+from diegod.node.member_parts.database_engines import INSTALLED_ENGINES
 from diegod.node.member_parts.host import keep_members_saved, member_host, probe_dialer
 from diegod.node.metrics.health import Ready, of_member
 from diegod.node.roles.pending_reboot import RebootWatch
@@ -166,6 +167,7 @@ async def _serve(
                 container_ranges=settings.network.container_ranges,
                 live_backup=live.select(lambda each: each.bbs.backup),
                 check_setting=plugin_problem,
+                engines=INSTALLED_ENGINES,
             ),
         )
     except Fatal as error:

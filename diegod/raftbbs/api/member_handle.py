@@ -10,7 +10,7 @@ from typing import Any, Generic, TypeVar
 
 from google.protobuf.message import Message
 
-from diegod.internal.v1.command_pb2 import Command, Outcome
+from diegod.internal.v1.command_pb2 import Command, DatabaseStep, Outcome
 from diegod.models.definitions.field_formats import newer_fields
 from diegod.models.definitions.file_layers import layer_references
 from diegod.models.errors import DomainError, Problem, Reason
@@ -59,6 +59,13 @@ _ROWS_A_TURN = 500
 _ROW_FRAME_BYTES = 8  # tag and length of a row in its page
 _CAUSE_BYTES_MAX = 1024
 _REQUEST_ID_BYTES_MAX = 128
+
+
+@dataclass(frozen=True)
+class StepCaller(Principal):
+    """The user for whom the leader writes, in one step of a database's operation."""
+
+    step: DatabaseStep = field(default_factory=DatabaseStep, compare=False)
 
 
 @dataclass
@@ -311,6 +318,8 @@ def envelope(caller: Principal, request: Any, command: Command) -> Command:
     command.request_id = request.request_id
     command.cause = request.cause
     command.app_lock_token = getattr(request, "app_lock_token", 0)
+    if isinstance(caller, StepCaller):
+        command.database_step.CopyFrom(caller.step)
     return command
 
 

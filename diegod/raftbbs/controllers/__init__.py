@@ -1,5 +1,5 @@
-"""The leader's loops that follow Git repositories and detect failing sites.
+"""The leader's loops for Git repositories, the operations of databases, and failing sites.
 
-The brain does not own them. It receives neither the Git connections, which contain keys, nor the
+The brain does not own them. It receives neither their records, which contain keys, nor the
 routers' streams. They use the API's helpers, and the API does not import them.
 """

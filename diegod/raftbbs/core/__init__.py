@@ -9,6 +9,7 @@ from diegod.internal.v1.command_pb2 import Command
 from diegod.models.errors import Reason
 from diegod.raftbbs.core.apps.fencing import fenced
 from diegod.raftbbs.core.databases.effects import with_databases
+from diegod.raftbbs.core.databases.operations import outdated_step
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged
 from diegod.raftbbs.core.guards import lock_held, speaking_cell
 from diegod.raftbbs.core.keys import illegal_keys
@@ -47,6 +48,9 @@ def apply(view: View, command: Command, context: CommandContext) -> Decision:
         if refusal := lock_held(view.lock(name), name, token, context.by):
             return refusal
     if role == CELL and kind != "register_cell" and (refusal := speaking_cell(view, context)):
+        return refusal
+    step = command.database_step
+    if step.operation_id and (refusal := outdated_step(view, step, context)):
         return refusal
     body = getattr(command, kind)
     if refusal := illegal_keys(kind, body):

@@ -6,6 +6,7 @@ from diegod.internal.v1.command_pb2 import (
     Members,
     StoredAuthority,
     StoredBackups,
+    StoredDatabaseOperation,
     StoredIsolationDefault,
     StoredLogin,
     StoredRouter,
@@ -89,6 +90,7 @@ Record: TypeAlias = (
     | GitConnection
     | StoredIsolationDefault
     | Database
+    | StoredDatabaseOperation
 )
 
 

@@ -9,6 +9,7 @@ This version runs two formats:
         A mount can state that its volume needs no file locks.
         Domains are isolated by default, except those that exist when the format is raised. A port
         can be marked as inferred from its image.
+        The leader carries out the operations of databases, and a database's record has a revision.
 
 A rule checks `view.cluster_format() >= FORMAT_8`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster

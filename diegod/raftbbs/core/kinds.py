@@ -17,6 +17,7 @@ from diegod.raftbbs.core.cluster import (
     routers,
 )
 from diegod.raftbbs.core.databases import kind as databases
+from diegod.raftbbs.core.databases import operations
 from diegod.raftbbs.core.lrps import kinds as lrps
 from diegod.raftbbs.core.record_kind import BBS, CommandRule, RecordKind
 from diegod.raftbbs.core.resources import (
@@ -59,6 +60,7 @@ KINDS: tuple[RecordKind[Any], ...] = (
     backups.KIND,
     git.KIND,
     databases.KIND,
+    operations.KIND,
 )
 
 WATCHED_KINDS = tuple(kind for kind in KINDS if kind.watched)

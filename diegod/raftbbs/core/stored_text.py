@@ -139,3 +139,7 @@ def lrp_detail(instances: int, version: int, rollout_reason: str) -> str:
     shown_version = f", version {version}" if version else ""
     shown_reason = f": {rollout_reason}" if rollout_reason else ""
     return f"{instances} instances{shown_version}{shown_reason}"
+
+
+def operation_cancelled(by: str) -> str:
+    return f"it was cancelled by {by}"

@@ -6,6 +6,7 @@ from diegod.rpc.methods.declaration import (
     MIB,
     ROLES,
     Method,
+    Request,
     UserAccess,
     read_method,
     write_method,
@@ -156,10 +157,32 @@ class SecretApi:
     )  # fmt: skip
 
 
+def _operation_method(
+    verb: str, request: type[Request]
+) -> Method[Request, database_pb2.DatabaseOperationReply]:
+    name, reply = f"diegod.v1.DatabaseService/{verb}", database_pb2.DatabaseOperationReply
+    return write_method(name, request, reply, UserAccess.DOMAIN_OPERATOR)
+
+
 class DatabaseApi:
     LIST = read_method(
         "diegod.v1.DatabaseService/List", database_pb2.ListDatabasesRequest,
         database_pb2.ListDatabasesReply, UserAccess.ANY_USER,
+    )  # fmt: skip
+    GET = read_method(
+        "diegod.v1.DatabaseService/Get", database_pb2.GetDatabaseRequest,
+        database_pb2.GetDatabaseReply, UserAccess.DOMAIN_READER,
+    )  # fmt: skip
+    CREATE = _operation_method("Create", database_pb2.CreateDatabaseRequest)
+    CHANGE = _operation_method("Change", database_pb2.ChangeDatabaseRequest)
+    RESTORE = _operation_method("Restore", database_pb2.RestoreDatabaseRequest)
+    ROTATE = _operation_method("Rotate", database_pb2.RotateDatabaseRequest)
+    RECOVER = _operation_method("Recover", database_pb2.RecoverDatabaseRequest)
+    REMOVE = _operation_method("Remove", database_pb2.RemoveDatabaseRequest)
+    LEASE = _operation_method("Lease", database_pb2.LeaseDatabaseRequest)
+    AWAIT = read_method(
+        "diegod.v1.DatabaseService/Await", database_pb2.AwaitDatabaseRequest,
+        database_pb2.DatabaseOperationReply, UserAccess.DOMAIN_READER,
     )  # fmt: skip
     UPDATE = write_method(
         "diegod.v1.DatabaseService/Update", database_pb2.UpdateDatabaseRequest,

@@ -1,8 +1,13 @@
 """Validates an operator's settings and extensions, and merges them with the present ones."""
 
 import re
+import shlex
 from collections.abc import Collection, Iterator, Mapping
 
+from diegod.database_tools.configuration_variables import parse_settings
+from diegod.models.databases.names import short_command
+from diegod.models.deploy_errors import DeployError
+from diegod.models.errors import Reason
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.hints.printable import one_line
 from diegod.models.limits import DATABASE_CONFIGURATION_BYTES_MAX
@@ -23,13 +28,49 @@ def merged_configuration(
     )
 
 
+def valid_configuration(
+    engine: ManagedEngine,
+    record: Database,
+    settings: Mapping[str, str],
+    extensions: Collection[str],
+) -> DatabaseConfiguration:
+    """Return the record's configuration with these changes. Raises DeployError."""
+    if problems := [*configuration_problems(engine, record, settings, extensions)]:
+        raise DeployError(Reason.INVALID_REQUEST, "nothing was changed", problems)
+    return merged_configuration(record, settings, extensions)
+
+
+def require_member_settings(engine: ManagedEngine, settings: Mapping[str, str]) -> None:
+    """Raise DeployError if the members of a replicated database would ignore a setting."""
+    problems = [
+        one_line(f"--set {name}={value}: with replicas, {why}")
+        for name, value in sorted(settings.items())
+        if value and (why := engine.member_objection(name.lower(), value))
+    ]
+    if problems:
+        raise DeployError(Reason.INVALID_REQUEST, "nothing was changed", problems)
+
+
+def lost_settings_warning(source: str, copy: Database, own: str, copied: str) -> str:
+    """Compare the output of `overrides unrecorded` in a database and in its copy."""
+    has = parse_settings(copied)
+    flags = [f"--set={k}={v}" for k, v in parse_settings(own).items() if v != has.get(k)]
+    fix = short_command(copy, "db update", one_line(shlex.join(flags)))
+    why = f"{copy.name} lacks settings that {source} has without db update --set"
+    return f"warning: {why}. To apply them: {fix}" if flags else ""
+
+
+def unknown_settings_note(source: str, copy: str) -> str:
+    return f"if {source} has settings from ALTER SYSTEM, {copy} can lack them"
+
+
 def configuration_problems(
     engine: ManagedEngine,
     record: Database,
     settings: Mapping[str, str],
     extensions: Collection[str],
 ) -> Iterator[str]:
-    for name, value in settings.items():
+    for name, value in sorted(settings.items()):
         if why := _setting_problem(engine, record, name.lower(), value):
             yield one_line(f"--set {name}: {why}")
     for name in (each for each in extensions if each not in engine.extensions):
@@ -37,7 +78,7 @@ def configuration_problems(
         known = f"It has: {', '.join(sorted(engine.extensions)) or 'none'}"
         hint = f"Did you mean {near}?" if near else known
         yield one_line(f"--extension {name}: {engine.title} has no such extension. {hint}")
-    if len(ascii((dict(record.settings), settings))) > DATABASE_CONFIGURATION_BYTES_MAX // 2:
+    if len(ascii((dict(record.settings), dict(settings)))) > DATABASE_CONFIGURATION_BYTES_MAX // 2:
         yield f"--set: all settings can have at most {DATABASE_CONFIGURATION_BYTES_MAX // 2} bytes"
 
 

@@ -3,10 +3,13 @@
 Other modules read these fields, and never test an engine's name.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, replace
 
 from diegod.contracts.database import DatabaseEngine
+from diegod.models.deploy_errors import DeployError
+from diegod.models.errors import Reason
+from diegod.models.hints.printable import one_line
 from diegod.specs.databases.binding_values import (
     MYSQL_SCHEMES,
     binding_values,
@@ -18,6 +21,7 @@ from diegod.specs.databases.binding_values import (
 @dataclass(frozen=True, kw_only=True)
 class ManagedEngine(DatabaseEngine):
     tools: str = ""  # empty: they are part of `diegod.database_tools`
+    tools_file: str = ""  # the packed `tools`, in a process that lacks their plugin
     #: Prints what the failed export of the named database needs: MEGABYTES|[SETTING=VALUE]
     export_diagnosis: tuple[str, ...] = ()
     #: Prints a line for each table whose policies do not apply to writable bindings.
@@ -62,3 +66,20 @@ class ManagedEngine(DatabaseEngine):
         """Return every form of the address, because no client can read the password later."""
         values = binding_values(self.url_for(f"{host}:{self.port}", role, password), self.variable)
         return values | {name: values[key] for name, key in self.separate_variables.items()}
+
+
+def engine_among(engines: Callable[[], Iterable[ManagedEngine]], text: str) -> ManagedEngine | None:
+    """Return the engine for a new database. A plugin's name precedes another's `other_names`."""
+    name = text.lower()
+    found = next((each for each in engines() if each.name == name), None)
+    return found or next((each for each in engines() if name in each.other_names), None)
+
+
+def unknown_engine(engines: Iterable[ManagedEngine], text: str, *details: str) -> DeployError:
+    names = ", ".join(dict.fromkeys(each.name for each in engines))
+    return DeployError(
+        Reason.INVALID_REQUEST,
+        f'unknown engine "{one_line(text)}": use one of {names}. Run another engine or version '
+        "from its image, with diegod lrp run",
+        details,
+    )

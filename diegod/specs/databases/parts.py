@@ -1,4 +1,4 @@
-"""Derives a database's volume, server and trial restores from its record."""
+"""Derives a database's server and trial restores from its record."""
 
 from typing import NamedTuple
 
@@ -8,20 +8,17 @@ from diegod.database_tools.configuration_variables import (
     settings_text,
 )
 from diegod.database_tools.layout import MEMBERS
-from diegod.models.databases.names import volume_name
 from diegod.models.databases.servers import PACKAGES_TAG, PREVIEW_TAG, VERSION_TAG
-from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.databases.definitions import server_definition, updated_server
 from diegod.specs.databases.engine import ManagedEngine
 from diegod.specs.databases.members import make_member
 from diegod.specs.databases.restores import trial_schedule
 from diegod.specs.databases.tool_bundle import mount_plugin_tools
-from diegod.v1.database_pb2 import Database, DatabaseOperation
-from diegod.v1.definition_pb2 import LrpDefinition, TaskScheduleDefinition, VolumeDefinition
+from diegod.v1.database_pb2 import Database
+from diegod.v1.definition_pb2 import LrpDefinition, TaskScheduleDefinition
 
 
 class DatabaseParts(NamedTuple):
-    volume: VolumeDefinition
     server: LrpDefinition
     trial: TaskScheduleDefinition | None
 
@@ -57,12 +54,10 @@ def database_parts(
         server.metric_tags[PREVIEW_TAG] = "true"
     if record.replicas == MEMBERS:
         make_member(server)
-        server.instances = 1 if record.operation.kind == DatabaseOperation.CONVERT else MEMBERS
+        server.instances = MEMBERS
     else:  # 0.5 allowed any number, and 0 is a way to stop it
         server.instances = min(server.instances, 1)
     trial = None
     if engine.has_archive and not record.is_preview:
         trial = trial_schedule(server, record.created_at.ToDatetime(), has_quota=has_quota)
-    size_mb = record.size_mb or DEFAULT_VOLUME_MB
-    volume = VolumeDefinition(name=volume_name(domain, name), domain=domain, size_mb=size_mb)
-    return DatabaseParts(volume, server, trial)
+    return DatabaseParts(server, trial)

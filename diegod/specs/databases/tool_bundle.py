@@ -8,12 +8,13 @@ import json
 import re
 import zlib
 from collections.abc import Iterator, Mapping
+from functools import cache
 from importlib.resources import files
 
-from diegod.contracts.database import DatabaseEngine
 from diegod.database_tools.layout import PLUGIN_MODULE, TOOLS
 from diegod.models.databases.servers import TOOLS_FILE, TOOLS_HEADER, TOOLS_PACKAGE, tools_version
 from diegod.models.definitions.repeated_fields import remove_where
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 
 #: Raise it with each change of the tools, or `db update` does not install that change.
@@ -25,28 +26,39 @@ def mount_tools(work: LrpDefinition | TaskDefinition) -> None:
     """Mount this release's tools, unless the definition has the same or a later version."""
     if tools_version(work) >= TOOLS_VERSION:
         return
-    sources = dict(tool_sources())
-    loader = sources.pop(f"/{TOOLS_PACKAGE}/bundle_loader.py")
-    bundle = f"{TOOLS_HEADER}{TOOLS_VERSION}\n{loader}\n\n{_installing(sources)}"
     remove_where(
         work.volume_mounted_files, lambda x: x.path.startswith(f"{TOOLS}/{TOOLS_PACKAGE}/")
     )
-    work.volume_mounted_files.add(path=TOOLS_FILE, content=bundle)
+    work.volume_mounted_files.add(
+        path=TOOLS_FILE, content=f"{TOOLS_HEADER}{TOOLS_VERSION}\n{_tools()}"
+    )
 
 
-def mount_plugin_tools(work: LrpDefinition | TaskDefinition, engine: DatabaseEngine) -> None:
+@cache
+def _tools() -> str:
+    sources = dict(tool_sources())
+    loader = sources.pop(f"/{TOOLS_PACKAGE}/bundle_loader.py")
+    return f"{loader}\n\n{_installing(sources)}"
+
+
+def mount_plugin_tools(work: LrpDefinition | TaskDefinition, engine: ManagedEngine) -> None:
     """Mount the modules of an engine's plugin, unless the definition has a later version."""
     if not engine.tools or plugin_tools_version(work) > engine.tools_version:
         return
+    if (bundle := plugin_tools_file(engine)) != _plugin_bundle(work):
+        remove_where(work.volume_mounted_files, lambda each: each.path == _PLUGIN_FILE)
+        work.volume_mounted_files.add(path=_PLUGIN_FILE, content=bundle)
+
+
+def plugin_tools_file(engine: ManagedEngine) -> str:
+    if engine.tools_file:
+        return engine.tools_file
     package = engine.tools.partition(".")[0]
     sources = {**dict(tool_sources(package)), f"/{package}/__init__.py": ""}
-    bundle = (
+    return (
         f"{_PLUGIN_HEADER}{engine.tools_version}\nfrom diegod.database_tools import install\n"
         f"{_installing(sources)}import {engine.tools} as tools\n"
     )
-    if bundle != _plugin_bundle(work):
-        remove_where(work.volume_mounted_files, lambda each: each.path == _PLUGIN_FILE)
-        work.volume_mounted_files.add(path=_PLUGIN_FILE, content=bundle)
 
 
 def plugin_tools_version(work: LrpDefinition | TaskDefinition) -> int:

@@ -1,11 +1,11 @@
 """The user's changes of a single server can leave its members without three machines."""
 
 import pytest
-
 from diegod.deploy.databases.member_machines import (
     placement_obstacle,
     reject_single_machine_volumes,
 )
+
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.engines.postgres import POSTGRES
 from diegod.models.deploy_errors import DeployError

@@ -1,6 +1,6 @@
 """A deployment warns if some cells cannot reach its database."""
 
-from diegod.deploy.databases.reachability import tunnel_warning
+from diegod.status.database_reachability import tunnel_warning
 from diegod.v1.cluster_pb2 import GetNetworkReply
 
 

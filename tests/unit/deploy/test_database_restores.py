@@ -1,10 +1,10 @@
 """A restore mounts the source's volume only if a task can still get it."""
 
 import pytest
+from diegod.deploy.databases.restores import _mounts_source
 
 from diegod.database_tools.layout import REPOSITORY_KEY
 from diegod.deploy.databases.records import StoredDatabase
-from diegod.deploy.databases.restores import _mounts_source
 from diegod.engines.postgres import POSTGRES
 from diegod.models.deploy_errors import DeployError
 from diegod.v1.database_pb2 import Database

@@ -119,7 +119,7 @@ def _query(message: Any, field: FieldDescriptor, value: str) -> None:
 
 _Rule = Callable[[Any, FieldDescriptor, Any], None]
 _FIELDS: Mapping[_Rule, str] = {
-    _hide: "TaskParameter.default_value PluginCheck.settings",
+    _hide: "TaskParameter.default_value PluginCheck.settings DatabaseOperation.details",
     _text: """
         AppConfig.release_command AppProcess.command AppSidecar.command AppSchedule.command
         BuildSteps.command TaskDefinition.annotation LrpDefinition.annotation Callback.annotation
@@ -128,7 +128,7 @@ _FIELDS: Mapping[_Rule, str] = {
     _command: "StatusCheck.command ImageOutput.command",
     _file_content: "MountedFile.content",
     _labels: "TaskDefinition.metric_tags LrpDefinition.metric_tags",
-    _custom_settings: "Database.settings",
+    _custom_settings: "Database.settings DatabaseDefinition.settings",
     _url: "DownloadAction.from UploadAction.to TaskDefinition.completion_callback_url Callback.url",
     _query: "HttpCheck.path AppProcess.health_check_path AppProcess.readiness_check_path",
 }

@@ -16,7 +16,7 @@ from diegod.raftbbs.api.git.request_rules import (
     ROLLOUT_WRITES,
     UNCHECKED,
     check_request,
-    created_record,
+    created_records,
 )
 from diegod.rpc.handlers import Handler, Handlers
 from diegod.rpc.methods import method
@@ -86,9 +86,9 @@ class DeploymentGuard:
     async def _check(self, called: AnyMethod, request: Any, scope: GitScope) -> None:
         if called.name in UNCHECKED:
             return
-        record = created_record(request) if scope.is_preview else ""
-        is_rollout = isinstance(request, ROLLOUT_WRITES) and not record
-        if not is_rollout and record in ("", *scope.branch.owned):
+        records = created_records(request) if scope.is_preview else []
+        is_rollout = isinstance(request, ROLLOUT_WRITES) and not records
+        if not is_rollout and {*records} <= {*scope.branch.owned}:
             with self._handle.state() as state:
                 check_request(AppLimits(state, scope), called.name, request)
             return
@@ -98,7 +98,7 @@ class DeploymentGuard:
             scope = GitScope.of(save.connection, scope.deployment.task_guid)
             with self._handle.state() as state:
                 limits = AppLimits(state, scope)
-                if record:
+                for record in records:
                     _claim(limits, record)
                 check_request(limits, called.name, request)
                 if is_rollout:

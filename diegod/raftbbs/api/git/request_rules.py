@@ -2,8 +2,9 @@
 
 from typing import Any
 
-from diegod.models.databases.names import secret_name
+from diegod.models.databases.names import secret_name, volume_name
 from diegod.models.network.workload_names import name_of
+from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.api.git.app_limits import AppLimits, require
 from diegod.raftbbs.api.workloads.naming import is_by_name
 from diegod.raftbbs.core.resources.scoped_names import lrp_in, task_in
@@ -11,7 +12,13 @@ from diegod.v1 import app_pb2 as apps
 from diegod.v1 import lrp_pb2 as lrps
 from diegod.v1 import task_pb2 as tasks
 from diegod.v1.container_pb2 import ExecRequest
-from diegod.v1.database_pb2 import UpdateDatabaseRequest
+from diegod.v1.database_pb2 import (
+    AwaitDatabaseRequest,
+    ChangeDatabaseRequest,
+    CreateDatabaseRequest,
+    GetDatabaseRequest,
+    UpdateDatabaseRequest,
+)
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.image_pb2 import PullImageRequest
 from diegod.v1.imported_image_pb2 import KeepImageRequest
@@ -51,26 +58,33 @@ _ABOUT_APP = (
 )
 
 
-def created_record(request: Any) -> str:
-    """Return the KIND/NAME that a preview must own for this request, or ""."""
+def created_records(request: Any) -> list[str]:
+    """Return each KIND/NAME that a preview must own for this request."""
     match request:
         case apps.LockAppRequest():
-            return f"app/{request.name}"
+            return [f"app/{request.name}"]
         case lrps.DesireLrpRequest() if not request.definition.app:
-            return f"lrp/{name_of(request.definition)}"
+            return [f"lrp/{name_of(request.definition)}"]
         case CreateVolumeRequest():
-            return f"volume/{request.name}"
+            return [f"volume/{request.name}"]
         case SetSecretRequest() | RemoveSecretRequest():
-            return f"secret/{request.name}"
-        case UpdateDatabaseRequest():  # the record is created and removed with its secret
-            return f"secret/{secret_name(request.name)}"
-    return ""
+            return [f"secret/{request.name}"]
+        case UpdateDatabaseRequest():  # For 0.6 only: its runner creates a database from its parts
+            return [f"secret/{secret_name(request.name)}"]
+        case CreateDatabaseRequest() | ChangeDatabaseRequest():
+            name, domain = request.definition.name, request.definition.domain or DEFAULT_DOMAIN
+            return [
+                f"secret/{secret_name(name)}",
+                f"volume/{volume_name(domain, name)}",
+                f"lrp/{name}",
+            ]
+    return []
 
 
 def check_request(limits: AppLimits, method_name: str, request: Any) -> None:
     """Raise DomainError unless the deployment may send this request.
 
-    The caller has already checked the request's domain and `created_record`.
+    The caller has already checked the request's domain and `created_records`.
     """
     app, is_preview = limits.app, limits.scope.is_preview
     match request:
@@ -100,6 +114,15 @@ def check_request(limits: AppLimits, method_name: str, request: Any) -> None:
             require(not getattr(request, "copied_from", ""), "copy a secret")
         case UpdateDatabaseRequest():
             require(is_preview, "change a database")
+        case CreateDatabaseRequest() | ChangeDatabaseRequest():
+            require(is_preview, "change a database")
+            require(not request.HasField("repository"), "give a database a repository")
+            is_plain = request.definition.replicas <= 1 and not request.definition.cell_id
+            require(is_plain, "choose the cells of a database")
+        case GetDatabaseRequest():
+            pass  # its domain's list has the same record
+        case AwaitDatabaseRequest():
+            require(f"lrp/{request.name}" in limits.scope.branch.owned, "watch another database")
         case _:
             _check_access(limits, method_name, request)
 

@@ -1,25 +1,36 @@
-"""DatabaseService: lists the records of databases, and stores their operations."""
+"""DatabaseService: reads the records of databases and of their operations.
 
+Does not belong here: the methods that start an operation (`controllers.databases.service`).
+"""
+
+import asyncio
 from collections.abc import Callable, Iterator, Sequence
 
 from diegod.database_tools.layout import MEMBERS
-from diegod.internal.v1.command_pb2 import Command, UpdateDatabase
+from diegod.internal.v1.command_pb2 import Command, StoredDatabaseOperation, UpdateDatabase
 from diegod.models import limits
 from diegod.models.databases.names import NAME_RULE, is_valid_name
-from diegod.models.errors import Problem
+from diegod.models.databases.operations import is_active, operation_noun
+from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.hints.did_you_mean import closest
+from diegod.models.hints.printable import one_line
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
+from diegod.raftbbs.core.databases.lookup import database_key
+from diegod.raftbbs.core.databases.operations import operation_key
 from diegod.raftbbs.core.resources.scoped_names import lrp_in
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
-from diegod.status.database_notes import failover_alarms, primary_alarms
+from diegod.status.database_notes import failover_alarms, primary_alarms, stuck_alarms
 from diegod.v1 import database_pb2 as api
 from diegod.v1.cluster_pb2 import Alarm
 
 _SERVICE = "diegod.v1.DatabaseService"
 #: The end of the year 9999. Later times cannot be formatted.
 _MOMENT_S_MAX = 253_402_300_799
+#: A client tries another member after 3 s.
+_AWAIT_CHECKS, _AWAIT_CHECK_S = 40, 0.05
 
 
 class DatabaseService:
@@ -28,7 +39,12 @@ class DatabaseService:
         handle.member.alarm_sources.append(self._alarms)
 
     def handlers(self) -> Handlers:
-        return {f"{_SERVICE}/List": self.list, f"{_SERVICE}/Update": self.update}
+        return {
+            f"{_SERVICE}/List": self.list,
+            f"{_SERVICE}/Get": self.get,
+            f"{_SERVICE}/Await": self.await_operation,
+            f"{_SERVICE}/Update": self.update,
+        }
 
     def _alarms(self) -> Sequence[Alarm]:
         if not self._handle.member.leadership.leads:
@@ -36,6 +52,7 @@ class DatabaseService:
         with self._handle.state() as state:
             now, found = self._wall(), [*state.scan(api.Database)]
             alarms = [alarm for each in found for alarm in missing_primary(state, each, now)]
+        alarms += (alarm for each in found for alarm in stuck_alarms(each))
         return alarms + [alarm for each in found for alarm in failover_alarms(each, now)]
 
     async def list(
@@ -46,13 +63,49 @@ class DatabaseService:
             found = [
                 each for each in state.scan(api.Database) if request.domain in ("", each.domain)
             ]
+            for each in found:
+                each.revision = revision_of(each)
             return api.ListDatabasesReply(databases=found, revision=state.counters().revision)
+
+    async def get(self, request: api.GetDatabaseRequest, caller: Principal) -> api.GetDatabaseReply:
+        await self._handle.read(request.stale)
+        with self._handle.state() as state:
+            record = find_database(state, request.domain or DEFAULT_DOMAIN, request.name)
+            record.revision = revision_of(record)
+            return api.GetDatabaseReply(database=record, revision=state.counters().revision)
+
+    async def await_operation(
+        self, request: api.AwaitDatabaseRequest, caller: Principal
+    ) -> api.DatabaseOperationReply:
+        await self._handle.read(stale=False)
+        key = operation_key(
+            request.domain or DEFAULT_DOMAIN, request.name, request.operation_id or None
+        )
+        for _ in range(_AWAIT_CHECKS):
+            with self._handle.state() as state:
+                found = (
+                    [*state.scan(StoredDatabaseOperation, key)]
+                    if is_valid_name(request.name)
+                    else []
+                )
+            if not found:
+                why = f'database "{one_line(request.name)[:200]}" has no such operation'
+                raise DomainError(Reason.RESOURCE_NOT_FOUND, why)
+            operation = found[-1].operation
+            if operation.revision != request.known_revision or not is_active(operation):
+                break
+            await asyncio.sleep(_AWAIT_CHECK_S)
+        return api.DatabaseOperationReply(operation=operation)
 
     async def update(
         self, request: api.UpdateDatabaseRequest, caller: Principal
     ) -> api.UpdateDatabaseReply:
+        """For 0.6 only: its clients carry out operations, and cannot set the newer fields."""
         if problems := [*_problems(request)]:
             raise invalid(problems)
+        for field, _ in request.operation.ListFields():
+            if field.number >= api.DatabaseOperation.ID_FIELD_NUMBER:
+                request.operation.ClearField(field.name)
         update = UpdateDatabase(
             domain=request.domain or DEFAULT_DOMAIN,
             name=request.name,
@@ -68,6 +121,25 @@ class DatabaseService:
         return api.UpdateDatabaseReply(revision=outcome.revision)
 
 
+def revision_of(record: api.Database) -> int:
+    """A record of 0.6 has no revision until its next change, but 0 means any revision."""
+    return max(1, record.revision)
+
+
+def find_database(state: StateView, domain: str, name: str) -> api.Database:
+    """Return a record. Raises DomainError, with the cause if the database's creation has failed."""
+    known = {x.name: x for x in state.scan(api.Database, database_key(domain, ""))}
+    if name in known:
+        return known[name]
+    near = closest(name[:200], known)
+    hint = f"Did you mean {near}?" if near else "See diegod db ls"
+    for last in [*state.scan(StoredDatabaseOperation, operation_key(domain, name[:64]))][-1:]:
+        if last.is_undoing:
+            hint = f"Its {operation_noun(last.operation)} has failed: {last.operation.problem}"
+    why = f'database "{one_line(name)[:200]}" not found in domain {domain}'
+    raise DomainError(Reason.RESOURCE_NOT_FOUND, f"{why}. {hint}")
+
+
 def missing_primary(state: StateView, record: api.Database, now: float) -> Iterator[Alarm]:
     for alarm in primary_alarms(record, now):
         if (lrp := lrp_in(state, record.domain, record.name)) and not lrp.stopped:
@@ -76,8 +148,8 @@ def missing_primary(state: StateView, record: api.Database, now: float) -> Itera
 
 def _problems(request: api.UpdateDatabaseRequest) -> Iterator[Problem]:
     operation = request.operation
-    if operation.kind not in api.DatabaseOperation.Kind.values():
-        yield Problem("operation.kind", "is unknown to this version of diegod")
+    if not api.DatabaseOperation.NONE <= operation.kind <= api.DatabaseOperation.ROTATE:
+        yield Problem("operation.kind", "is unknown to this method")
     if operation.source and not is_valid_name(operation.source):
         yield Problem("operation.source", f"is not a database's name: {NAME_RULE}")
     if not (0 <= operation.moment.seconds <= _MOMENT_S_MAX and 0 <= operation.moment.nanos < 10**9):

@@ -89,7 +89,9 @@ class SecretService:
         async with self._handle.snapshot() as state:
             return [
                 api.OutdatedLrp(name=name_of(lrp), app=lrp.app, instances=lrp.instances)
-                async for lrp, definition in unhurried(_lrps(state, secret.domain, secret.name))
+                async for lrp, definition in unhurried(
+                    lrps_using(state, secret.domain, secret.name)
+                )
                 if lrp is not None
                 and not lrp.stopped
                 and lrp.definition_revision < latest.revision
@@ -149,7 +151,7 @@ class SecretService:
         async with self._handle.snapshot() as state:
             return {
                 lrp.process_guid: lrp.definition_revision
-                async for lrp, definition in unhurried(_lrps(state, domain, name))
+                async for lrp, definition in unhurried(lrps_using(state, domain, name))
                 if lrp is not None and _names(definition, name, on_change=SecretReference.RESTART)
             }
 
@@ -184,7 +186,9 @@ class SecretService:
         domain = request.domain or DEFAULT_DOMAIN
         async with self._handle.snapshot() as state:
             check_secret_removal(state, domain, request.name)
-            users = [user async for user in unhurried(_users(state, domain, request.name)) if user]
+            users = [
+                user async for user in unhurried(secret_users(state, domain, request.name)) if user
+            ]
         if users:
             more = len(users) - _USERS_NAMED
             named = ", ".join(users[:_USERS_NAMED]) + (f" and {more} more" if more > 0 else "")
@@ -218,7 +222,7 @@ def _copied_values(
     return {key: values[key] for key in request.copied_keys}
 
 
-def _lrps(
+def lrps_using(
     state: StateView, domain: str, name: str
 ) -> Iterator[tuple[DesiredLrp | None, LrpDefinition]]:
     """Yield each LRP that uses the secret with its definition, and None in place of other LRPs."""
@@ -232,10 +236,10 @@ def _lrps(
         yield lrp if is_routed or _names(definition, name) else None, definition
 
 
-def _users(state: StateView, domain: str, name: str) -> Iterator[str]:
+def secret_users(state: StateView, domain: str, name: str) -> Iterator[str]:
     """Yield each workload that uses the secret and may still start, and "" for every other row."""
     word = name.encode()
-    for lrp, _ in _lrps(state, domain, name):
+    for lrp, _ in lrps_using(state, domain, name):
         yield f"LRP {lrp.process_guid}" if lrp is not None else ""
     for _, lrp in state.tables.desired_lrps.scan(state.transaction):
         waits = lrp.domain == domain and lrp.HasField("waiting")

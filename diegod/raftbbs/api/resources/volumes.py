@@ -254,19 +254,19 @@ def _require_unused(status: api.VolumeStatus) -> None:
         )
 
 
+def volume_status(state: StateView, volume: Volume) -> api.VolumeStatus:
+    """Return a volume with its absent cells, but without its users."""
+    absent = _absent(state, volume)
+    missing = (each for each in absent if not _is_present(state.cell(each)))
+    return api.VolumeStatus(volume=volume, absent_cells=absent, missing_cells=missing)
+
+
 async def volume_statuses(
     state: StateView, name: str = "", *, with_users: bool = True
 ) -> Mapping[str, api.VolumeStatus]:
     """Return all volumes, or the named one. Finding their users reads every LRP and task."""
     volumes = [state.volume(name)] if name else state.scan(Volume)
-    statuses = {
-        volume.name: api.VolumeStatus(volume=volume, absent_cells=_absent(state, volume))
-        for volume in volumes
-        if volume is not None
-    }
-    for status in statuses.values():
-        missing = (each for each in status.absent_cells if not _is_present(state.cell(each)))
-        status.missing_cells.extend(missing)
+    statuses = {each.name: volume_status(state, each) for each in volumes if each is not None}
     if not (statuses and with_users):
         return statuses
     async for _, lrp in unhurried(state.tables.desired_lrps.scan(state.transaction)):

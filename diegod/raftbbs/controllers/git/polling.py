@@ -4,7 +4,7 @@ The results are in memory. Only a changed branch is stored, so an idle poll writ
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import Sequence
 
 from google.protobuf.message import DecodeError
 
@@ -16,19 +16,17 @@ from diegod.models.git.remotes import COMMIT_ID, is_branch_name
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.raftbbs.api.git.connections import GitConnections
 from diegod.raftbbs.api.git.polls import PollStatus
-from diegod.raftbbs.api.relays.container_location import locate_container
+from diegod.raftbbs.controllers.commands import run_command
 from diegod.raftbbs.core.resources.scoped_names import lrp_in
 from diegod.rpc.dialer import Dialer
-from diegod.rpc.methods.workloads import ContainerApi
 from diegod.specs.git.workloads import POLL_COMMAND
-from diegod.v1.container_pb2 import ExecBeginning, ExecRequest
+from diegod.v1.container_pb2 import ExecBeginning
 from diegod.v1.git_pb2 import GitConnection, GitPoll, GitPolls
 from diegod.world import Clock, Ids
 
 #: The input of one command must fit the 512 KiB that a cell buffers.
 _BATCH = 20
 _TIMEOUT_S = 100.0
-_OUTPUT_BYTES_MAX = 8 << 20
 _TOO_MANY = (
     f"more than {limits.GIT_BRANCHES_MAX} branches match the patterns of the previews. "
     "Delete some, or narrow the patterns with diegod app previews --branch"
@@ -95,35 +93,11 @@ class GitPolling:
             conversation_id=self._ids.new_id(),
             command=POLL_COMMAND,
         )
-        address = locate_container(self._handle, begin, "is not running").address
-        received: asyncio.Queue[int] = asyncio.Queue()
-
-        async def requests() -> AsyncIterator[ExecRequest]:
-            yield ExecRequest(begin=begin)
-            yield ExecRequest(number=1, input=given)
-            yield ExecRequest(number=2, input_ends=True)
-            while True:
-                yield ExecRequest(received=await received.get())
-
-        output, errors, status, has_exited = bytearray(), b"", 0, False
-        replies = self._dialer.duplex(address, ContainerApi.EXEC, requests(), _TIMEOUT_S)
-        try:
-            async for reply in replies:
-                output += reply.output[: _OUTPUT_BYTES_MAX - len(output)]
-                errors = (errors + reply.errors + reply.end.failure.encode())[-200:]
-                status |= reply.end.exit_status
-                has_exited |= reply.HasField("end")
-                if reply.number:
-                    received.put_nowait(reply.number)
-        except DomainError:
-            # The cell closes the stream after the last acknowledgement, which gRPC sometimes
-            # reports as a failure to send it.
-            if not has_exited:
-                raise
-        if status:
-            why = f"exit status {status} {errors.decode(errors='replace')}"
-            raise DomainError(Reason.FAILED, why)
-        return bytes(output)
+        result = await run_command(self._handle, self._dialer, begin, given, _TIMEOUT_S)
+        if result.exit_status:
+            errors = result.errors[-200:].decode(errors="replace")
+            raise DomainError(Reason.FAILED, f"exit status {result.exit_status} {errors}")
+        return result.output
 
     def _instance(self, domain: str) -> str:
         with self._handle.state() as state:

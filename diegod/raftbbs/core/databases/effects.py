@@ -11,18 +11,14 @@ from diegod.models.databases import names
 from diegod.models.databases.admission import removal_problem, server_problem
 from diegod.models.databases.failovers import follow_primary
 from diegod.models.databases.members import is_database_member
-from diegod.models.databases.records import (
-    StoredParts,
-    data_format_of,
-    followed,
-    name_in,
-    new_record,
-)
+from diegod.models.databases.operations import REMOVALS, is_active
+from diegod.models.databases.records import StoredParts, data_format_of, name_in
 from diegod.models.databases.servers import tools_version
 from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.databases import lookup
+from diegod.raftbbs.core.databases.following import followed, new_record, options_of
 from diegod.raftbbs.core.decision import (
     Changed,
     Decision,
@@ -34,6 +30,7 @@ from diegod.raftbbs.core.decision import (
     RowChange,
     Unchanged,
 )
+from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.record_kind import USER
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.database_pb2 import Database
@@ -44,7 +41,7 @@ from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, TaskSchedule, Vo
 def with_databases(view: View, decision: Decision, context: CommandContext) -> Decision:
     match decision:
         case Changed() | RecordsKept():
-            return _with_followed(view, decision, context)
+            return _late_binding(view, decision) or _with_followed(view, decision, context)
         case RecordRemoved(record=StoredSecret() as secret) if key := _owner(secret, view):
             record = lookup.stored_database(view, *key)
             return decision._replace(dependents=(record,)) if record else decision
@@ -63,13 +60,25 @@ def missing_records(view: View, at_ns: int) -> Iterator[Database]:
             yield record
 
 
+def _late_binding(view: View, decision: Changed | RecordsKept) -> Refused | None:
+    """Reject a new binding of a database that is being removed."""
+    for each in (x.versions[-1].secret for x in decision.records if isinstance(x, StoredSecret)):
+        name = each.name.removeprefix(names.PREFIX).partition("_")[0]
+        if each.name.startswith(names.binding_secret(name, "")):
+            operation = (lookup.stored_database(view, each.domain, name) or Database()).operation
+            if is_active(operation) and operation.kind in REMOVALS:
+                why = f"{operation.by} is removing database {name}, so it cannot be bound"
+                return Refused(Reason.RESOURCE_CONFLICT, why)
+    return None
+
+
 def _with_followed(
     view: View, decision: Changed | RecordsKept, context: CommandContext
 ) -> Decision:
     rows = decision.changes if isinstance(decision, Changed) else ()
     written = (*(each.row for each in rows), *decision.records)
     keys = dict.fromkeys(filter(None, (_owner(each, view) for each in written)))
-    if not keys:
+    if not keys or any(isinstance(each, Database) for each in decision.records):
         return decision
     records = []
     for key in keys:
@@ -79,7 +88,7 @@ def _with_followed(
         )
         secret = next((each.versions[-1].secret for each in secrets), None)
         if (record := lookup.stored_database(view, *key)) is None:
-            if secret and data_format_of(secret):
+            if secret and data_format_of(secret):  # For 0.6 only: its clients start with the secret
                 records.append(new_record(lookup.stored_parts(view, secret)))
             continue
         before = lookup.parts_of(view, record)
@@ -92,6 +101,9 @@ def _with_followed(
             after = _changed(view, after, change)
         new = followed(record, before, after, stamp(context.at_ns), context.by)
         _follow_members(view, new, before, after, changes, context.at_ns)
+        # For 0.6 only: the check of the format. Its members store no revision.
+        if options_of(new) != options_of(record) and view.cluster_format() >= FORMAT_8:
+            new.revision = context.revision
         if new != lookup.stored_database(view, *key):
             records.append(new)
     return decision._replace(records=(*records, *decision.records))

@@ -2,10 +2,14 @@
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.databases.failovers import WITHDRAWALS
-from diegod.models.databases.records import followed, set_configuration, set_operation
-from diegod.models.timestamps import nanoseconds, stamp
+from diegod.models.databases.operations import is_active, operation_noun
+from diegod.models.databases.records import set_configuration
+from diegod.models.errors import Reason
+from diegod.models.timestamps import stamp
+from diegod.raftbbs.core.databases.following import confirm_packages, followed
+from diegod.raftbbs.core.databases.inference import set_operation
 from diegod.raftbbs.core.databases.lookup import database_key, parts_of, stored_database
-from diegod.raftbbs.core.decision import Decision, RecordsKept
+from diegod.raftbbs.core.decision import Decision, RecordsKept, Refused
 from diegod.raftbbs.core.guards import not_found, on_another_cell
 from diegod.raftbbs.core.record_kind import CELL, USER, CommandRule, RecordKind
 from diegod.raftbbs.core.view import CommandContext, View
@@ -13,10 +17,13 @@ from diegod.v1.database_pb2 import Database
 
 
 def update(view: View, command: c.UpdateDatabase, context: CommandContext) -> Decision:
-    """Record a client's intent. The parts take precedence, so a late request does no harm."""
+    """For 0.6 only: record its client's intent. The parts take precedence over a late request."""
     record = stored_database(view, command.domain, command.name)
     if record is None:
         return not_found("database", command.name)
+    if is_active(active := record.operation):
+        why = f"the {operation_noun(active)} that {active.by} started has not finished"
+        return Refused(Reason.RESOURCE_CONFLICT, f"database {record.name} is unchanged: {why}")
     now, parts = stamp(context.at_ns), parts_of(view, record)
     record.memory_mb = command.memory_mb or record.memory_mb
     record.size_mb = command.size_mb or record.size_mb
@@ -25,10 +32,7 @@ def update(view: View, command: c.UpdateDatabase, context: CommandContext) -> De
         set_operation(record, command.operation, now, context.by)
     if command.HasField("configuration"):
         set_configuration(record, command.configuration)
-    image, newer = record.image, command.same_packages
-    checked_ns = min(nanoseconds(newer.checked_at), context.at_ns)
-    if newer.packages == image.packages and checked_ns > nanoseconds(image.checked_at):
-        image.checked_at.CopyFrom(stamp(checked_ns))
+    confirm_packages(record.image, command.same_packages, context.at_ns)
     return RecordsKept((followed(record, parts, parts, now, context.by),), context.revision)
 
 

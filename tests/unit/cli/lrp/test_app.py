@@ -2,8 +2,8 @@
 
 import pytest
 
-from diegod.status.rollout import progress
 from diegod.models.errors import DomainError, Reason
+from diegod.status.rollout import progress
 from diegod.v1.event_pb2 import StoryReply, WatchReply
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressRouter
 from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply, RemoveLrpReply

@@ -1,6 +1,7 @@
 """Which settings and extensions an operator can give a database."""
 
 import pytest
+from diegod.deploy.databases.configuration import require_member_settings
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -11,7 +12,6 @@ from diegod.database_tools.configuration_variables import (
     parse_settings,
     settings_text,
 )
-from diegod.deploy.databases.configuration import require_member_settings
 from diegod.engines.postgres import POSTGRES
 from diegod.engines.registry import engine_of
 from diegod.engines.valkey import VALKEY

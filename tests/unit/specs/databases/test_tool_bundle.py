@@ -11,13 +11,13 @@ from diegod.database_tools.layout import TOOLS
 from diegod.engines.postgres import POSTGRES
 from diegod.engines.registry import engine_named
 from diegod.engines.valkey import VALKEY
-from diegod.engines.valkey_fault import transaction_alarms
 from diegod.models.databases.servers import tool_command, tools_version
 from diegod.models.limits import DEFINITION_BYTES_MAX
 from diegod.models.validation.admission import problems
 from diegod.specs.databases.definitions import server_definition, updated_server
 from diegod.specs.databases.members import make_member
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION, mount_plugin_tools, tool_sources
+from diegod.status.valkey_fault import transaction_alarms
 from diegod.v1.record_pb2 import DesiredLrp
 
 IMAGE = "docker://image"

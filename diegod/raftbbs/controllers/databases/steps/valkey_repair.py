@@ -4,17 +4,11 @@ The files still have the transactions that earlier starts have skipped. Replayin
 data that the apps have used since, so the server first rewrites its files from memory.
 """
 
-from typing import TYPE_CHECKING
-
 from diegod.database_tools.layout import CONSOLE_ROLE, VALKEY_DIRECTORY
-from diegod.deploy.caller import Caller
-from diegod.deploy.databases.programs import run_in_server
-from diegod.deploy.databases.records import StoredDatabase
-from diegod.deploy.events import StepStarted
-from diegod.engines.valkey_fault import loses_transactions
-
-if TYPE_CHECKING:
-    from diegod.client import Client
+from diegod.raftbbs.controllers.databases.actions import Steps
+from diegod.raftbbs.controllers.databases.steps.programs import run_in_server
+from diegod.raftbbs.controllers.databases.work import DatabaseWork
+from diegod.status.valkey_fault import loses_transactions
 
 _COPY = f"{VALKEY_DIRECTORY}-0.5"
 #: Hard links retain the old files without more disk space. A repeated run keeps the first copy.
@@ -40,17 +34,16 @@ echo "$info" | grep -q '^aof_last_bgrewrite_status:ok' ||
 """
 
 
-async def save_transactions(caller: Caller, client: "Client", database: StoredDatabase) -> None:
+def save_transactions(work: DatabaseWork) -> Steps[None]:
     """Do nothing unless the server has the fault. Raises DeployError if its data is not saved."""
-    if database.lrp is None or not loses_transactions(database.lrp.definition):
+    if (server := work.database.parts.server) is None or not loses_transactions(server.definition):
         return
-    instances = await client.lrps.instances(process_guid=database.lrp.process_guid)
-    if not any(each.state == each.RUNNING for each in instances):
-        caller.warn(
-            f"warning: {database.name} is not running, so its next start applies all transactions "
+    if not any(each.state == each.RUNNING for each in work.state.instances(server.process_guid)):
+        work.warn(
+            f"warning: {work.name} is not running, so its next start applies all transactions "
             "in its files. That includes those which earlier restarts have lost"
         )
         return
-    caller.report(StepStarted(f"Saving the current data of {database.name}"))
-    await run_in_server(client, database, "save its data", ["sh", "-ec", _REWRITE])
-    caller.note(f"its earlier files remain in {_COPY}, with the writes that restarts have lost")
+    work.announce(f"Saving the current data of {work.name}")
+    yield from run_in_server(work, "save its data", ["sh", "-ec", _REWRITE], is_long=True)
+    work.note(f"its earlier files remain in {_COPY}, with the writes that restarts have lost")

@@ -1,55 +1,51 @@
 """Checks that the cluster has the machines which a replicated database needs."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Sequence
 from shlex import quote
-from typing import TYPE_CHECKING
 
 from diegod.database_tools.layout import MEMBERS
-from diegod.deploy.checks.capacity import (
-    accepts_workloads,
-    capacity_for,
-    free_quota_mb,
-    image_cells,
-    require_quota,
-)
-from diegod.deploy.databases.reachability import tunnel_warning
-from diegod.deploy.databases.records import StoredDatabase
-from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.databases.members import share_machine
 from diegod.models.definitions.constraints import attributes_of, parse_constraint
 from diegod.models.definitions.features import DATABASE_MEMBERS, missing_features_reason
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
+from diegod.raftbbs.controllers.databases.actions import Steps, call
+from diegod.raftbbs.controllers.databases.steps.capacity import (
+    capacity_for,
+    database_cells,
+    free_quota_mb,
+)
+from diegod.raftbbs.controllers.databases.work import DatabaseWork, ManagedDatabase
+from diegod.rpc.methods.cluster import ClusterApi
+from diegod.specs.capacity import accepts_workloads, require_quota
+from diegod.status.database_reachability import tunnel_warning
 from diegod.status.quorum import cells_needed_for_quorum
 from diegod.v1.cell_pb2 import CellStatus
+from diegod.v1.cluster_pb2 import GetBbsStatusRequest, GetNetworkRequest
 from diegod.v1.definition_pb2 import LrpDefinition, Placement, TaskDefinition
 from diegod.v1.record_pb2 import Cell, Volume
 
-if TYPE_CHECKING:
-    from diegod.client import Client
 
-
-async def require_machines(
-    client: "Client",
-    name: str,
+def require_machines(
+    work: DatabaseWork,
     memory_mb: int,
     own: Sequence[str] = (),
     server: LrpDefinition | None = None,
-) -> list[Cell]:
+) -> Steps[list[Cell]]:
     """Return the cells that can run a member, or raise DeployError if they are too few.
 
     The cells `own` already have a member's data. `server` is the stored definition, if there is
     one: its memory is already reserved on those cells, and the members inherit its placement rules.
     """
-    server = server or LrpDefinition()
+    server, name = server or LrpDefinition(), work.name
     reserved_mb = server.memory_mb
-    listed = image_cells(await client.cells.list())
+    listed = yield from database_cells()
     arches = [x.cell.arch for x in listed if x.cell.cell_id in own] or [x.cell.arch for x in listed]
     usable, details = list[Cell](), []
     for each in sorted(listed, key=lambda each: each.cell.cell_id not in own):
         cell, is_own = each.cell, each.cell.cell_id in own
-        why = await _obstacle(client, each, memory_mb - reserved_mb * is_own)
+        why = yield from _obstacle(each, memory_mb - reserved_mb * is_own)
         why = why or placement_obstacle(server.placement, cell, usable)
         if cell.arch != (arch := max(arches, key=arches.count)):
             why = f"has the architecture {cell.arch}, and the others have {arch}"
@@ -66,22 +62,22 @@ async def require_machines(
             "must agree on the primary, and store each commit. Run: diegod machine add",
             details,
         )
-    network, domain = await client.network(), caller_domain(client)
+    network, domain = (yield from call(ClusterApi.GET_NETWORK, GetNetworkRequest())), work.domain
     for cell in usable:
         if why := tunnel_warning(name, cell.cell_id, network, {x.cell_id for x in usable}):
             raise DeployError(Reason.NOT_PLACED, why)
-    if (quota_mb := await free_quota_mb(client, domain)) is not None:
+    if (quota_mb := (yield from free_quota_mb(domain))) is not None:
         counted = 1 if len(own) == 1 else MEMBERS  # a lost member still counts
         require_quota(domain, "the database", MEMBERS * memory_mb, quota_mb + counted * reserved_mb)
     return usable
 
 
-async def _obstacle(client: "Client", status: CellStatus, memory_mb: int) -> str:
+def _obstacle(status: CellStatus, memory_mb: int) -> Steps[str]:
     if not accepts_workloads(status.cell):
         return "is missing, cordoned or unhealthy. See diegod cell ls"
     if why := missing_features_reason(status.cell.features, [DATABASE_MEMBERS]):
         return why
-    _, free = await capacity_for(client, [status], TaskDefinition(memory_mb=max(1, memory_mb)))
+    _, free = yield from capacity_for([status], TaskDefinition(memory_mb=max(1, memory_mb)))
     lacking_mb = memory_mb - free.memory_mb
     return f"lacks {lacking_mb} MB of memory for it" if lacking_mb > 0 else ""
 
@@ -96,11 +92,13 @@ def placement_obstacle(placement: Placement, cell: Cell, chosen: Sequence[Cell])
     return ""
 
 
-def reject_single_machine_volumes(database: StoredDatabase, volumes: Iterable[Volume]) -> None:
+def reject_single_machine_volumes(
+    database: ManagedDatabase, volume_of: Callable[[str], Volume | None]
+) -> None:
     """Raise DeployError if the user has mounted a volume that only one machine could reach."""
-    local = {x.name: x for x in volumes if not x.shared and x.name != database.volume_name}
-    for mount in database.require_lrp().definition.volume_mounts:
-        if (volume := local.get(mount.volume)) and (volume.cell_id or not mount.per_instance):
+    for mount in database.require_server().definition.volume_mounts:
+        volume = volume_of(mount.volume) if mount.volume != database.volume_name else None
+        if volume and not volume.shared and (volume.cell_id or not mount.per_instance):
             fix = database.command("lrp update", "--mount-rm", quote(mount.path))
             raise DeployError(
                 Reason.RESOURCE_CONFLICT,
@@ -109,8 +107,9 @@ def reject_single_machine_volumes(database: StoredDatabase, volumes: Iterable[Vo
             )
 
 
-async def require_bbs_majority(client: "Client", cells: Sequence[Cell]) -> None:
-    if needed := cells_needed_for_quorum((await client.bbs_status()).members, cells):
+def require_bbs_majority(cells: Sequence[Cell]) -> Steps[None]:
+    bbs = yield from call(ClusterApi.GET_BBS_STATUS, GetBbsStatusRequest())
+    if needed := cells_needed_for_quorum(bbs.members, cells):
         raise DeployError(
             Reason.NOT_PLACED,
             f"apps could not reach a new primary after the loss of {' or '.join(sorted(needed))}, "

@@ -3,7 +3,6 @@
 import shlex
 from collections.abc import Iterable, Iterator
 
-from diegod.engines.valkey import VALKEY
 from diegod.models.databases.servers import UNBUNDLED_VERSION, tools_version
 from diegod.models.definitions.image_volumes import UNSAVED_DATA
 from diegod.models.network.workload_names import name_of
@@ -13,7 +12,7 @@ from diegod.v1.record_pb2 import DesiredLrp
 
 
 def loses_transactions(server: LrpDefinition) -> bool:
-    is_valkey = VALKEY.console_password_variable in (x.environment_variable for x in server.secrets)
+    is_valkey = "REDISCLI_AUTH" in (x.environment_variable for x in server.secrets)
     return is_valkey and tools_version(server) == UNBUNDLED_VERSION
 
 
