@@ -144,8 +144,8 @@ def finishing_command(database: Database) -> str:
         case _Operation.UPDATE:
             return database_command(database, "db update", *_flags(operation.change))
         case _Operation.MOVE:
-            target = Database(name=operation.target, domain=database.domain)
-            return database_command(target, "db bind", "--from", operation.source)
+            new = Database(name=operation.target, domain=database.domain)
+            return database_command(new, "db bind", "--from", operation.source)
         case _Operation.IMPORT:
             return database_command(database, "db import", "FILE")
         case _Operation.RECOVER:

@@ -5,12 +5,13 @@ from typing import TYPE_CHECKING
 
 from diegod.builders.staging import DEFAULT_MEMORY_MB
 from diegod.deploy.apps.locked_app import LockedApp
-from diegod.deploy.checks import capacity
+from diegod.deploy.checks.capacity import free_capacity
 from diegod.models.definitions.actions import memory_mb
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.retirement import starts_first
 from diegod.models.network.workload_names import name_of
+from diegod.specs import capacity
 from diegod.specs.apps.memory import AppMemory, default_memory
 from diegod.v1.app_pb2 import BuildConfig, Release
 from diegod.v1.cell_pb2 import CellStatus
@@ -76,7 +77,7 @@ async def check_release_task(client: "Client", task: TaskDefinition) -> None:
     """
     if not (cells := capacity.image_cells(await client.cells.list(), task.placement_tags)):
         return
-    _, free = await capacity.capacity_for(client, cells, task)
+    _, free = await free_capacity(client, cells, task)
     if free.memory_mb < task.memory_mb:
         raise DeployError(
             Reason.NOT_PLACED,

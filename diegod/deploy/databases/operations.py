@@ -147,9 +147,10 @@ async def restore_database(
         definition=options.definition(client, new_name),
         repository=options.repository,
         source=name,
-        moment=moment,
         is_replacement=is_replacement,
     )
+    if moment:
+        request.moment.FromDatetime(moment)
     restored = (await carry_out(caller, client, new_name, request)).restored_at.ToDatetime(UTC)
     return RestoredDatabase(await find_database(client, new_name), restored)
 

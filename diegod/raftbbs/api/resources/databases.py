@@ -103,13 +103,18 @@ class DatabaseService:
         """For 0.6 only: its clients carry out operations, and cannot set the newer fields."""
         if problems := [*_problems(request)]:
             raise invalid(problems)
-        for field, _ in request.operation.ListFields():
-            if field.number >= api.DatabaseOperation.ID_FIELD_NUMBER:
-                request.operation.ClearField(field.name)
+        old = request.operation
+        operation = api.DatabaseOperation(
+            kind=old.kind,
+            source=old.source,
+            moment=old.moment if old.HasField("moment") else None,
+            memory_mb=old.memory_mb,
+            is_replacement=old.is_replacement,
+        )
         update = UpdateDatabase(
             domain=request.domain or DEFAULT_DOMAIN,
             name=request.name,
-            operation=request.operation if request.HasField("operation") else None,
+            operation=operation if request.HasField("operation") else None,
             memory_mb=request.memory_mb,
             replicas=request.replicas,
             size_mb=request.size_mb,

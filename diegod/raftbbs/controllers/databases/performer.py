@@ -171,7 +171,7 @@ class Performer:
 
 
 def set_problem(operation: DatabaseOperation, error: DomainError | None) -> None:
-    described = error and as_deploy_error(error)
+    described = as_deploy_error(error) if error else None
     operation.problem = described.message if described else ""
     operation.reason = described.reason.value if described else ""
     operation.details[:] = described.details if described else ()
