@@ -66,6 +66,7 @@ class StepCaller(Principal):
     """The user for whom the leader writes, in one step of a database's operation."""
 
     step: DatabaseStep = field(default_factory=DatabaseStep, compare=False)
+    is_preview: bool = False
 
 
 @dataclass

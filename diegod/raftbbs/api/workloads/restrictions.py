@@ -12,12 +12,14 @@ from diegod.models.definitions.backend_choice import provides
 from diegod.models.definitions.rows import rootfs_provider
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.git.credentials import deployment_scope
+from diegod.raftbbs.api.member_handle import StepCaller
 from diegod.raftbbs.core.resources.owners import above_cap, foreign_network, restricted_user
 from diegod.raftbbs.store.state import StateView
 from diegod.security.identity import Principal
 from diegod.v1.container_pb2 import ExecBeginning
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 from diegod.v1.record_pb2 import Cell, PlacementNeeds
+from diegod.v1.user_pb2 import User
 
 
 def restrict(
@@ -32,9 +34,7 @@ def restrict(
     `definition` has its defaults filled in. `present_priority` is the priority of the workload that
     it replaces, which an admin may have set above the cap; an update may keep it.
     """
-    scope = deployment_scope(state, caller)
-    user = scope.operator if scope and state.has_users() else restricted_user(state, str(caller))
-    if user is None:
+    if (user := _restricted(state, caller)) is None:
         return
     refusal = above_cap(state, definition.domain, needs, present_priority) or foreign_network(
         user, definition.networks, _networks_in(state, definition.domain)
@@ -43,6 +43,17 @@ def restrict(
         raise DomainError(refusal.reason, refusal.message)
     host_access.restrict(needs, definition, state.domain(definition.domain))
     _check_cells(state, definition.rootfs, needs)
+
+
+def _restricted(state: StateView, caller: Principal) -> User | None:
+    """Return the user whose limits apply. A preview and a removed user have an operator's."""
+    if not state.has_users():
+        return None
+    if scope := deployment_scope(state, caller):
+        return scope.operator
+    if isinstance(caller, StepCaller) and (caller.is_preview or not state.user(caller.id)):
+        return User(name=caller.id, role=User.OPERATOR, domains=[caller.step.domain])
+    return restricted_user(state, str(caller))
 
 
 def _networks_in(state: StateView, domain: str) -> Iterator[str]:

@@ -9,6 +9,7 @@ from diegod.internal.v1.command_pb2 import Command, DatabaseStep, StoredDatabase
 from diegod.models.databases.operations import operation_noun
 from diegod.models.deploy_errors import as_deploy_error
 from diegod.models.errors import DomainError, Reason
+from diegod.raftbbs.api.auth.request_domains import domains_of
 from diegod.raftbbs.api.member_handle import MemberHandle, StepCaller, raise_if_rejected
 from diegod.raftbbs.controllers.commands import CommandResult, run_command
 from diegod.raftbbs.controllers.databases.actions import Action, Call, Exec, Steps, Wait
@@ -137,6 +138,7 @@ class Performer:
             return await self._execute(action)
         if action.method.leader_only:
             await self.save()
+            self._require_own_domain(action)
             noun = operation_noun(self._stored.operation)
             action.request.cause = f"the {noun} of database {self._stored.name}"
         return await send(self._around.api, action, self._caller())
@@ -146,7 +148,16 @@ class Performer:
         step = DatabaseStep(domain=stored.domain, name=stored.name)
         step.operation_id, step.revision = operation.id, operation.revision
         cluster = self._around.handle.member.identity.cluster_name
-        return StepCaller(cluster, Role.USER, operation.by.partition("/")[2], step=step)
+        user = operation.by.partition("/")[2]
+        return StepCaller(cluster, Role.USER, user, step=step, is_preview=stored.is_preview)
+
+    def _require_own_domain(self, action: Call) -> None:
+        """The names of volumes, schedules and tasks are cluster-wide."""
+        with self._around.handle.state() as state:
+            others = {*domains_of(state, action.method, action.request)} - {self._stored.domain}
+        if others:
+            why = f"domain {min(others)} has a name that database {self._stored.name} needs"
+            raise DomainError(Reason.PERMISSION_DENIED, f"{why}. Choose another name")
 
     async def _execute(self, action: Exec) -> CommandResult:
         """Raises UNAVAILABLE if the result is unknown, or if the instance is lost meanwhile."""
