@@ -106,6 +106,12 @@ def _custom_settings(message: Any, field: FieldDescriptor, value: Any) -> None:
     value.update({key: HIDDEN for key in value if "." in key})
 
 
+def _warnings(message: Any, field: FieldDescriptor, value: Any) -> None:
+    """A warning of a database's operation can quote its settings, or the output of its server."""
+    for each in value:
+        each.text = HIDDEN if each.level == each.WARNING else without_quoted_secrets(each.text)
+
+
 def _url(message: Any, field: FieldDescriptor, value: str) -> None:
     """The path of a webhook is its password."""
     origin = re.match(r"(\w+://)(?:[^/?#]*@)?([^/?#]*)", value)
@@ -129,6 +135,7 @@ _FIELDS: Mapping[_Rule, str] = {
     _file_content: "MountedFile.content",
     _labels: "TaskDefinition.metric_tags LrpDefinition.metric_tags",
     _custom_settings: "Database.settings DatabaseDefinition.settings",
+    _warnings: "DatabaseOperation.messages",
     _url: "DownloadAction.from UploadAction.to TaskDefinition.completion_callback_url Callback.url",
     _query: "HttpCheck.path AppProcess.health_check_path AppProcess.readiness_check_path",
 }

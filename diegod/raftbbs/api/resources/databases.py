@@ -15,6 +15,7 @@ from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.hints.printable import one_line
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
+from diegod.raftbbs.api.auth.redaction import without_quoted_secrets
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
 from diegod.raftbbs.core.databases.lookup import database_key
 from diegod.raftbbs.core.databases.operations import operation_key
@@ -140,7 +141,8 @@ def find_database(state: StateView, domain: str, name: str) -> api.Database:
     hint = f"Did you mean {near}?" if near else "See diegod db ls"
     for last in [*state.scan(StoredDatabaseOperation, operation_key(domain, name[:64]))][-1:]:
         if last.is_undoing:
-            hint = f"Its {operation_noun(last.operation)} has failed: {last.operation.problem}"
+            problem = without_quoted_secrets(last.operation.problem)  # readers get this error too
+            hint = f"Its {operation_noun(last.operation)} has failed: {problem}"
     why = f'database "{one_line(name)[:200]}" not found in domain {domain}'
     raise DomainError(Reason.RESOURCE_NOT_FOUND, f"{why}. {hint}")
 
