@@ -5,6 +5,7 @@ changes in one Raft log entry, such as the creation of thousands of tasks, share
 """
 
 from diegod.internal.v1.command_pb2 import Command
+from diegod.models.databases.operations import operation_name
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Changed, Decision, Record, RecordRemoved, RecordsKept
 from diegod.raftbbs.core.kinds import RULES, key_of
@@ -31,6 +32,8 @@ class AuditTrail:
         kind = command.WhichOneof("command") or ""
         if not RULES[kind].audited:
             return
+        if started := operation_name(command.start_database_operation.stored.operation):
+            kind = f"{started}_database"
         last = self._entries[-1] if self._entries else None
         key = (command.by, command.credential_id, kind, command.cause)
         if last is None or (last.by, last.credential_id, last.command, last.cause) != key:
