@@ -24,7 +24,7 @@ from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Resources
 from diegod.world import RandomIds, SystemClock
 from tests.unit.raftbbs.api.teams import ADMIN, Teams
-from tests.unit.raftbbs.bbs import BRAIN, C1, CLUSTER, running
+from tests.unit.raftbbs.bbs import BRAIN, C1, CLUSTER, running, stream_of
 
 IMAGE = f"docker://shop@sha256:{'1' * 64}"
 SHOP_APP = {"domain": "shop", "name": "shop"}
@@ -37,13 +37,20 @@ def web(name="shop", **fields):
     return LrpDefinition(process_guid=name, **given | fields)
 
 
+class _EmptyLogs:
+    """The dialer for a cell whose containers have no output."""
+
+    def stream(self, *_):
+        return stream_of([])
+
+
 class Connected(Teams):
     def __init__(self, bbs):
         super().__init__(bbs)
         self.clock, self.connections = SystemClock(), GitConnections(bbs.handle)
         self.follower = GitFollower(self.connections, None, self.clock, RandomIds())
         self.api = {
-            **handlers(bbs.member, None, lambda _: True, 10.0, self.clock.wall),
+            **handlers(bbs.member, _EmptyLogs(), lambda _: True, 10.0, self.clock.wall),
             **GitService(
                 self.connections,
                 self.follower.polling,
