@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from tests.databases.databases import Databases
-from tests.packages.releases import FORMAT_6_COMMIT, unpack_source
+from tests.packages.releases import FORMAT_6_COMMIT, FORMAT_7_COMMIT, unpack_source
 from tests.push import fixtures
 
 shared_cluster, usual_sources = fixtures.shared_cluster, fixtures.usual_sources
@@ -27,7 +27,16 @@ def db(cluster):
 @pytest.fixture(scope="module")
 def earlier_db(cluster, tmp_path_factory):
     """The commands of a client of release 0.5, which installs that release's tools."""
-    source = tmp_path_factory.mktemp("release")
-    unpack_source(FORMAT_6_COMMIT, source)
+    return _client_of(FORMAT_6_COMMIT, cluster, tmp_path_factory.mktemp("release"))
+
+
+@pytest.fixture(scope="module")
+def previous_db(cluster, tmp_path_factory):
+    """The commands of a client of release 0.6, which carries out its operations itself."""
+    return _client_of(FORMAT_7_COMMIT, cluster, tmp_path_factory.mktemp("release"))
+
+
+def _client_of(commit, cluster, source):
+    unpack_source(commit, source)
     terminal = cluster.dev.terminal.with_environ(PYTHONPATH=str(source))
     return Databases(replace(cluster, dev=replace(cluster.dev, terminal=terminal)))

@@ -1,7 +1,12 @@
 """Checks of a database's record, which CI's scenario shares with the suite `databases`."""
 
+import asyncio
 import shlex
 import signal
+
+from diegod.client import DomainError
+from diegod.v1.database_pb2 import DatabaseOperation
+from tests.cluster.waiting import until
 
 COMPOSE = "services: {%s: {image: 'debian:13-slim', command: sleep 999}}"
 
@@ -29,6 +34,39 @@ def kill_at(db, text, *arguments):
             assert any(text.encode() in line for line in command.stderr)
         finally:
             command.send_signal(signal.SIGKILL)
+
+
+def operation_of(db, name):
+    """Return the last operation of this name, or an empty one."""
+
+    async def read():
+        async with db.cluster.dev.client() as client:
+            domain = db.cluster.dev.terminal.environ.get("DIEGOD_DOMAIN", "default")
+            try:
+                return await anext(client.databases.watch(name, 0, domain=domain))
+            except DomainError:
+                return DatabaseOperation()
+
+    return asyncio.run(read())
+
+
+def abandon(db, name, *arguments):
+    """Kill a `db` command as soon as it has sent its request. Return the running operation."""
+    earlier = operation_of(db, name).id
+    with db.cluster.dev.terminal.start("db", *arguments) as command:
+        try:
+            while (operation := operation_of(db, name)).id == earlier:
+                assert command.poll() is None, command.stderr.read()
+        finally:
+            command.send_signal(signal.SIGKILL)
+    return operation
+
+
+def await_success(db, name):
+    """Wait until the cluster has finished the last operation of this name."""
+    until(f"the operation of {name}", lambda: operation_of(db, name).ended_at.seconds, 900)
+    operation = operation_of(db, name)
+    assert operation.state == operation.SUCCEEDED, operation
 
 
 def warnings(db, kind):

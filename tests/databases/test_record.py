@@ -1,4 +1,4 @@
-"""The record protects a database from mistaken commands, earlier clients and killed clients."""
+"""The record protects a database from mistaken commands and from earlier clients."""
 
 import pytest
 
@@ -53,29 +53,28 @@ def test_old_tools_are_noted_and_do_not_return(db, earlier_db):
     assert (shown["tools_version"], shown["memory_mb"]) == (TOOLS_VERSION, 128)
 
 
-def test_the_status_names_the_command_that_finishes_a_restore(db, earlier_db):
+def test_the_status_names_the_command_that_finishes_an_earlier_clients_restore(db, previous_db):
     db.run("create", "shop", "-m", "128")
     insert(db, "shop", 1)
-    for number, (killed, finishing) in enumerate(((db, db), (earlier_db, db), (db, earlier_db)), 2):
+    for number, finishing in enumerate((db, previous_db), 2):
         before = rows(db, "shop")
-        kill_at(killed, "Restoring", "restore", "shop", "--as", "copy", "-m", "160")
+        kill_at(previous_db, "Restoring", "restore", "shop", "--as", "copy", "-m", "160")
         insert(db, "shop", number)
-        assert "copy: incomplete, unfinished restore" in db.cluster.run("status").out
+        assert "copy: incomplete" in db.cluster.run("status").out
         (command,) = warnings(db, "database_unfinished")
         assert " ".join(command) in db.run("show", "copy").out
 
         finishing.run(*command)
 
         assert (rows(db, "copy"), warnings(db, "database_unfinished")) == (before, [])
-        memory_mb = db.run("show", "copy", "-o", "json").record["memory_mb"]
-        assert memory_mb == (160 if killed is finishing else 128)
         db.run("rm", "copy", "--delete-data")
 
 
-def test_a_restore_whose_task_is_gone_retains_its_options(db):
+def test_a_restore_whose_task_is_gone_retains_its_options(db, previous_db):
     db.run("create", "shop", "-m", "128")
     insert(db, "shop", 1)
-    kill_at(db, "Restoring", "restore", "shop", "--as", "copy", "-m", "160", "--size", "3g")
+    flags = ("--as", "copy", "-m", "160", "--size", "3g")
+    kill_at(previous_db, "Restoring", "restore", "shop", *flags)
     (task,) = (x for x in db.cluster.run("task", "ls", "-o", "name").out.split() if "restore" in x)
     db.cluster.dev.run("task", "wait", task)
     db.cluster.run("task", "rm", task)

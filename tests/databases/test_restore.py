@@ -1,7 +1,6 @@
 """Recovery to a point in time, with the local repository."""
 
 import asyncio
-import signal
 import subprocess
 from datetime import UTC, datetime
 
@@ -10,6 +9,7 @@ import pytest
 from diegod.database_tools.layout import TABLE_DIRECTORY
 from diegod.models.databases.servers import tool_command
 from tests.cluster.waiting import until
+from tests.databases.records import kill_at
 from tests.databases.recovery import (
     LOCAL_WAL,
     PGBACKREST,
@@ -109,16 +109,13 @@ def test_clients_of_both_releases_restore_each_others_databases(db, earlier_db):
     assert "db_shop" not in db.cluster.run("secret", "ls", "-o", "name").out.split()
 
 
-def test_restore_works_after_a_stop_an_interruption_and_a_removal(db):
+def test_restore_works_after_a_stop_an_interruption_and_a_removal(db, previous_db):
     db.run("create", "shop", "-m", "128")
     first, last = insert(db, "shop", 1), insert(db, "shop", 2)
     db.cluster.run("lrp", "stop", "shop")
 
     for repeated, expected in ((last, [1, 2]), (first, [1])):
-        terminal = db.cluster.dev.terminal
-        with terminal.start("db", "restore", "shop", "--to", last, "--as", "copy") as command:
-            assert any(b"Restoring" in line for line in command.stderr)
-            command.send_signal(signal.SIGKILL)
+        kill_at(previous_db, "Restoring", "restore", "shop", "--to", last, "--as", "copy")
         assert "unfinished restore" in rejection(db, "create", "copy")
         assert restored_rows(db, "shop", "--to", repeated) == expected
 

@@ -26,7 +26,7 @@ DATABASES: tuple[Mutant, ...] = (
         "database-ignores-its-server",
         "core",
         "a database's record lacks the memory and the tools' version of its server",
-        around("models.databases.records:_follow_server", nothing),
+        around("raftbbs.core.databases.following:_follow_server", nothing),
         _STORY,
         BBS,
     ),

@@ -1,7 +1,7 @@
 """Deletes rows under pgbench, restores the second before, and checks what the Django app sees."""
 
 from tests.cluster.waiting import until
-from tests.databases.records import check_mistaken_commands, kill_at, warnings
+from tests.databases.records import abandon, await_success, check_mistaken_commands
 from tests.push.request_loop import no_failed_request
 
 _HISTORY = (
@@ -52,7 +52,8 @@ def check_rotation(db):
     old = db.cluster.run("exec", "django", "printenv", "DATABASE_URL").out.strip()
     assert accepts(old)
     with no_failed_request(db.cluster, "django", "/note"):  # Django connects for each request
-        db.run("rotate", "db-2")
+        abandon(db, "db-2", "rotate", "db-2")
+        await_success(db, "db-2")
     assert not accepts(old)
 
 
@@ -64,9 +65,8 @@ def check_undone_delete(db):
     assert history not in ("", db.sql("db", _HISTORY))
 
     check_mistaken_commands(db, "db", "django")
-    kill_at(db, "Restoring", "restore", "db", "--to", second, "--as", "db-2", "--replacement")
-    (finishing,) = warnings(db, "database_unfinished")
-    db.run(*finishing)
+    abandon(db, "db-2", "restore", "db", "--to", second, "--as", "db-2", "--replacement")
+    await_success(db, "db-2")
     db.run("bind", "db-2", "--from", "db")
     assert db.sql("db-2", "show track_commit_timestamp") == "on"
 

@@ -1,7 +1,6 @@
 """Which settings and extensions an operator can give a database."""
 
 import pytest
-from diegod.deploy.databases.configuration import require_member_settings
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -16,7 +15,11 @@ from diegod.engines.postgres import POSTGRES
 from diegod.engines.registry import engine_of
 from diegod.engines.valkey import VALKEY
 from diegod.models.deploy_errors import DeployError
-from diegod.specs.databases.configuration import configuration_problems, merged_configuration
+from diegod.specs.databases.configuration import (
+    configuration_problems,
+    merged_configuration,
+    require_member_settings,
+)
 from diegod.v1.database_pb2 import Database
 
 RECORD = Database(settings={"work_mem": "8MB"}, extensions=["cube"])

@@ -1,19 +1,19 @@
-"""One function derives a database's volume, server and trial restores from its record."""
+"""One function derives a database's server and trial restores from its record."""
 
 import pytest
 
 from diegod.engines.postgres import POSTGRES
 from diegod.engines.valkey import VALKEY
-from diegod.models.databases.records import StoredParts, new_record
+from diegod.models.databases.records import StoredParts
 from diegod.models.databases.servers import TOOLS_HEADER, runs_server, tools_version
 from diegod.models.validation.admission import fill_defaults, lrp_row, problems
+from diegod.raftbbs.core.databases.following import new_record
 from diegod.specs.databases.parts import database_parts
 from diegod.v1.database_pb2 import Database
 from diegod.v1.record_pb2 import Volume
 from diegod.v1.secret_pb2 import Secret
 
 IMAGE = {"rootfs": "docker://image", "version": "17.6", "packages": "abc"}
-CONVERTING = {"replicas": 3, "operation": {"kind": "CONVERT"}}
 
 
 def record(**fields):
@@ -26,16 +26,13 @@ def record(**fields):
     [
         (POSTGRES, {}, 1, True),
         (POSTGRES, {"is_preview": True}, 1, False),
-        (POSTGRES, {"operation": {"kind": "CONVERT"}}, 1, True),
-        (POSTGRES, CONVERTING, 1, True),
         (POSTGRES, {"replicas": 3}, 3, True),
         (VALKEY, {}, 1, False),
     ],
 )
 def test_the_parts_are_valid_and_give_the_same_record_again(engine, fields, instances, has_trial):
     wanted = record(**fields)
-    volume, server, trial = parts = database_parts(wanted, engine)
-    assert (volume.name, volume.domain, volume.size_mb) == ("db_shop_team", "team", 5000)
+    server, trial = parts = database_parts(wanted, engine)
     assert (server.instances, server.memory_mb, trial is not None) == (instances, 400, has_trial)
     assert not [problem for each in (server, trial) if each for problem in problems(each)]
     assert runs_server(server, "team", "shop")
@@ -49,8 +46,8 @@ def test_the_parts_are_valid_and_give_the_same_record_again(engine, fields, inst
 
 
 def test_an_empty_size_is_the_default():
-    volume, server, _ = database_parts(record(memory_mb=0, size_mb=0), VALKEY)
-    assert (volume.size_mb, server.memory_mb) == (1024, 192)
+    server, _ = database_parts(record(memory_mb=0, size_mb=0), VALKEY)
+    assert server.memory_mb == 192
 
 
 def test_the_trial_first_runs_an_hour_after_the_creation_and_fits_a_quota():
@@ -59,7 +56,7 @@ def test_the_trial_first_runs_an_hour_after_the_creation_and_fits_a_quota():
     assert database_parts(record(), POSTGRES, has_quota=True).trial.task.memory_mb == 192
 
 
-@pytest.mark.parametrize("fields", [{}, CONVERTING, {"replicas": 3}])
+@pytest.mark.parametrize("fields", [{}, {"replicas": 3}])
 def test_changes_by_lrp_update_remain(fields):
     present = database_parts(record(), POSTGRES).server
     present.environment_variables["NOTE"], present.cpu_weight = "mine", 7
@@ -80,5 +77,5 @@ def test_a_server_that_was_scaled_in_0_5_gets_one_instance_at_most(instances, ex
 def test_the_server_and_its_trial_retain_later_tools():
     present = database_parts(record(), POSTGRES).server
     present.volume_mounted_files[0].content = f"{TOOLS_HEADER}1000\n"
-    _, server, trial = database_parts(record(), POSTGRES, present)
+    server, trial = database_parts(record(), POSTGRES, present)
     assert (tools_version(server), tools_version(trial.task)) == (1000, 1000)

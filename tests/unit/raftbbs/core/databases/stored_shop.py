@@ -41,7 +41,9 @@ def server(tools=2, **fields):
 
 
 def first_member(**fields):
-    return server(replicas=3, operation={"kind": "CONVERT"}, **fields)
+    member = server(replicas=3, **fields)
+    member.instances = 1
+    return member
 
 
 def other_service():

@@ -1,18 +1,19 @@
 """The user's changes of a single server can leave its members without three machines."""
 
 import pytest
-from diegod.deploy.databases.member_machines import (
+
+from diegod.models.databases.records import StoredParts
+from diegod.models.deploy_errors import DeployError
+from diegod.raftbbs.controllers.databases.requests.member_machines import (
     placement_obstacle,
     reject_single_machine_volumes,
 )
-
-from diegod.deploy.databases.records import StoredDatabase
-from diegod.engines.postgres import POSTGRES
-from diegod.models.deploy_errors import DeployError
+from diegod.raftbbs.controllers.databases.work import ManagedDatabase
 from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import Placement
 from diegod.v1.record_pb2 import Cell, DesiredLrp, Volume
 from diegod.v1.secret_pb2 import Secret
+from diegod.v1.volume_pb2 import VolumeStatus
 
 
 @pytest.mark.parametrize(
@@ -42,9 +43,11 @@ def test_another_volume_must_reach_each_member(volume, per_instance, is_rejected
         {"volume": "db_shop_team", "path": "/data"},
         {"volume": "words", "path": "/my words", "per_instance": per_instance},
     ]
-    lrp = DesiredLrp(definition={"volume_mounts": mounts})
-    database = StoredDatabase(Database(name="shop", domain="team"), POSTGRES, Secret(), lrp=lrp)
-    volumes = [Volume(name="db_shop_team", cell_id="m1"), Volume(name="words", **volume)]
+    needs = {"volumes": [{"volume": "db_shop_team"}]}
+    lrp = DesiredLrp(domain="team", definition={"volume_mounts": mounts}, needs=needs)
+    parts = StoredParts(Secret(name="db_shop"), lrp=lrp)
+    database = ManagedDatabase(Database(name="shop", domain="team"), parts, VolumeStatus())
+    volumes = {"db_shop_team": Volume(cell_id="m1"), "words": Volume(name="words", **volume)}.get
     if is_rejected:
         with pytest.raises(DeployError, match="lrp update shop --mount-rm '/my words' -d team"):
             reject_single_machine_volumes(database, volumes)
