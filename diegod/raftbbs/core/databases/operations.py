@@ -78,12 +78,28 @@ def start(view: View, command: c.StartDatabaseOperation, context: CommandContext
     operation.id = operation.revision = record.revision = context.revision
     operation.state, operation.by = _Operation.RUNNING, context.by
     operation.since.CopyFrom(stamp(context.at_ns))
-    if operation.kind == _Operation.MOVE and operation.source == record.name:
-        record.moving_to = operation.target
-    elif operation.kind == _Operation.MOVE and operation.source == record.moving_to:
-        record.moving_to = ""  # the bindings return
+    if operation.kind == _Operation.MOVE:
+        records += _record_intent(view, record, operation)
     record.operation.CopyFrom(_summary(operation))
     return RecordsKept((*records, stored, record), context.revision, (*_expired(view, context),))
+
+
+def _record_intent(view: View, record: Database, move: DatabaseOperation) -> list[Database]:
+    """Set the source's `moving_to` with a move's second lease. Return the other changed record.
+
+    A move that still waits for one of its databases therefore affects no deployment.
+    """
+    is_source = record.name == move.source
+    other = lookup.stored_database(view, record.domain, move.target if is_source else move.source)
+    if other is None or not is_active(held := other.operation):
+        return []
+    if (held.kind, held.source, held.target) != (move.kind, move.source, move.target):
+        return []
+    source, target = (record, other) if is_source else (other, record)
+    source.moving_to = target.name
+    if target.moving_to == source.name:  # the bindings return
+        target.moving_to = ""
+    return [other]
 
 
 def save(view: View, command: c.SaveDatabaseOperation, context: CommandContext) -> Decision:
