@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from typing import Any
 
+from diegod.client.renewal import cancelled_on_loss
 from diegod.models.errors import DomainError, Reason
 from diegod.v1 import app_pb2
 from diegod.v1.record_pb2 import App, AppSchedule
@@ -38,6 +39,7 @@ class HeldAppLock:
     def __init__(self, call: AppCall, reply: app_pb2.LockAppReply, cause: str) -> None:
         self._call = call
         self._cause = cause
+        self._is_lost = False
         self.app = reply.app
         self.token = reply.app.lock.token
         self.current_release = reply.current_release if reply.app.current_release else None
@@ -99,7 +101,8 @@ class HeldAppLock:
                 await self._send("Lock", app_pb2.LockAppRequest())
             except DomainError as error:
                 if error.reason in _LOST:
-                    return error
+                    self._is_lost = True
+                    return AppLockLostError(error.message)
 
     async def _unlock(self) -> None:
         """Release the lock, ignoring errors.
@@ -139,24 +142,9 @@ async def acquire_app_lock(
 @asynccontextmanager
 async def renewed(lock: HeldAppLock) -> AsyncIterator[None]:
     """Renew the lock during the block, and then release it. Cancel the block if it is lost."""
-    scope = asyncio.timeout(None)
-    lost: list[DomainError] = []
-
-    async def renew() -> None:
-        lost.append(await lock._renew_until_lost())
-        scope.reschedule(0)
-
     try:
-        async with scope:
-            renewal = asyncio.create_task(renew())
-            try:
-                yield
-            finally:
-                renewal.cancel()
-    except TimeoutError:
-        if not scope.expired():
-            raise
-        raise AppLockLostError(lost[0].message) from None
+        async with cancelled_on_loss(lock._renew_until_lost):
+            yield
     finally:
-        if not lost:
+        if not lock._is_lost:
             await lock._unlock()
