@@ -19,7 +19,6 @@ from diegod.deploy.databases.inspection import list_summaries, show_database
 from diegod.deploy.databases.operations import (
     DatabaseOptions,
     create_database,
-    recover_database,
     remove_database,
     restore_database,
     rotate_passwords,
@@ -27,6 +26,7 @@ from diegod.deploy.databases.operations import (
 )
 from diegod.deploy.databases.programs import running_server
 from diegod.deploy.databases.records import find_database
+from diegod.deploy.databases.recovery import recover_database
 from diegod.deploy.databases.summary import DatabaseSummary
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.deploy.waiting.task_follower import cancel_all
@@ -52,7 +52,11 @@ class DatabaseSettings(TypedDict, total=False):
 
 
 class DatabaseMethods:
-    """The methods for databases. Each raises `DomainError` on failure."""
+    """The methods for databases. Each raises `DomainError` on failure.
+
+    The cluster finishes an operation even if its call is cancelled. With an `expected_revision`
+    from a `DatabaseSummary`, a call fails with RESOURCE_CONFLICT if the database has changed since.
+    """
 
     _caller: ProgramCaller
 
@@ -63,10 +67,11 @@ class DatabaseMethods:
         engine: str = "",
         cell: str = "",
         replicas: int = 0,
+        expected_revision: int = 0,
         **settings: Unpack[DatabaseSettings],
     ) -> DatabaseSummary:
         """Create a database unless it exists. `engine` is "postgres", or another plugin's name."""
-        options = _options(engine, cell, replicas, **settings)
+        options = _options(engine, cell, replicas, expected_revision, **settings)
         await create_database(self._caller, self._caller.connected, name, options)
         return await show_database(self._caller.connected, name)
 
@@ -108,9 +113,12 @@ class DatabaseMethods:
         """Remove the URL from an app or another workload, and disable its role."""
         await unbind_database(self._caller, self._caller.connected, name, app)
 
-    async def db_rotate(self, name: str, only: str = "") -> None:
+    async def db_rotate(self, name: str, only: str = "", *, expected_revision: int = 0) -> None:
         """Replace all passwords, or only those of one workload, and end the old sessions."""
-        await rotate_passwords(self._caller, self._caller.connected, name, only)
+        client = self._caller.connected
+        await rotate_passwords(
+            self._caller, client, name, only, expected_revision=expected_revision
+        )
 
     @opening
     async def db_connect(self, name: str, *, read_only: bool = False) -> AsyncForward:
@@ -192,7 +200,7 @@ class DatabaseMethods:
         The target is a time, a duration before now, or by default the newest state. A `replacement`
         gets the replicas of the source, and a new archive in its repository.
         """
-        caller, options = self._caller, _options("", cell, 0, **settings)
+        caller, options = self._caller, _options("", cell, 0, 0, **settings)
         if isinstance(to, timedelta):
             to = datetime.fromtimestamp(caller.clock.wall(), UTC) - to
         if to is not None and getattr(to, "tzinfo", None) is None:
@@ -203,27 +211,46 @@ class DatabaseMethods:
         return await show_database(caller.connected, new_name)
 
     async def db_update(
-        self, name: str, *, replicas: int = 0, **settings: Unpack[DatabaseSettings]
+        self,
+        name: str,
+        *,
+        replicas: int = 0,
+        expected_revision: int = 0,
+        **settings: Unpack[DatabaseSettings],
     ) -> DatabaseSummary:
         """Change the settings. Without any, install the newest minor version."""
-        options = _options("", "", replicas, **settings)
+        options = _options("", "", replicas, expected_revision, **settings)
         await update_database(self._caller, self._caller.connected, name, options)
         return await show_database(self._caller.connected, name)
 
-    async def db_recover(self, name: str) -> DatabaseSummary:
-        """Replace the member of a replicated database whose machine is permanently lost."""
-        await recover_database(self._caller, self._caller.connected, name, lambda _: True)
-        return await show_database(self._caller.connected, name)
+    async def db_recover(self, name: str, *, expected_revision: int = 0) -> DatabaseSummary:
+        """Replace the data of a permanently lost machine, or else cancel a stuck operation.
 
-    async def db_remove(self, name: str, *, delete_data: bool = False) -> None:
+        A single server gets its newest backup, and loses all later writes.
+        """
+        client = self._caller.connected
+        await recover_database(self._caller, client, name, expected_revision=expected_revision)
+        return await show_database(client, name)
+
+    async def db_remove(
+        self, name: str, *, delete_data: bool = False, expected_revision: int = 0
+    ) -> None:
         """Remove a database that has no bound apps. Its data remains by default."""
-        await remove_database(self._caller, self._caller.connected, name, delete_data=delete_data)
+        caller = self._caller
+        await remove_database(
+            caller,
+            caller.connected,
+            name,
+            delete_data=delete_data,
+            expected_revision=expected_revision,
+        )
 
 
 def _options(
     engine: str,
     cell_id: str,
     replicas: int,
+    expected_revision: int,
     /,
     memory: int | str | None = None,
     size: int | str | None = None,
@@ -237,6 +264,7 @@ def _options(
         engine=engine,
         cell_id=cell_id,
         replicas=replicas,
+        expected_revision=expected_revision,
         memory_mb=0 if memory is None else megabytes("memory", memory),
         size_mb=0 if size is None else megabytes("size", size),
         repository=repository,

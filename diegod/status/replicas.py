@@ -2,6 +2,9 @@
 
 from collections.abc import Callable
 
+from diegod.models.definitions.volume_locations import recover_command
+from diegod.models.deploy_errors import DeployError
+from diegod.models.errors import Reason
 from diegod.models.quantities import seconds_text
 from diegod.models.replication.directories import is_failing_over
 from diegod.models.replication.promotion import FailoverStage, PromotionVerdict
@@ -114,3 +117,27 @@ def promotion_text(promotion: VolumePromotion) -> str:
 def failover_command(volume: Volume, index: int) -> str:
     option = f" --index {index}" if index or len(volume.folders) > 1 else ""
     return f"diegod volume failover {volume.name}{option}"
+
+
+def check_newer_replicas(
+    volume: Volume, folder: VolumeFolder, is_present: IsPresent, *, is_explicit: bool = False
+) -> list[str]:
+    """Return a warning for each replica that is probably newer than a lost directory's backups.
+
+    Raises DeployError if such a replica is available, unless the user has chosen a backup.
+    """
+    name, warnings = f"{volume.name}/{folder.index}" if folder.index else volume.name, []
+    for replica in () if folder.HasField("refill") else complete_replicas(folder):
+        if 0 < replica.offer.complete_until.seconds < folder.backup.taken_at.seconds:
+            continue
+        found = f"volume {name} has a replica on {replica.cell_id}, "
+        found += "which is probably newer than its backups. To use it"
+        failover = failover_command(volume, folder.index)
+        if not is_present(replica.cell_id):
+            warnings.append(f"warning: {found}, start that machine instead")
+        elif is_explicit:
+            warnings.append(f"warning: {found}: {failover}")
+        else:
+            fix = f"To restore a backup: {recover_command(volume, folder.index)} --snapshot ID"
+            raise DeployError(Reason.RESOURCE_CONFLICT, f"{found}: {failover}. {fix}")
+    return warnings

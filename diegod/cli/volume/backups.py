@@ -12,11 +12,10 @@ from diegod.cli.volume.group import IndexOption, NameArgument, app, find, reject
 from diegod.cli.volume.repository import (
     FolderOption,
     SecretOption,
-    find_repository,
-    fit_to_cells,
     run_task,
 )
 from diegod.deploy.checks.definitions import admitted
+from diegod.deploy.volumes.repositories import find_repository, fit_to_cells
 from diegod.models.definitions import host_folders
 from diegod.specs import volume_backups
 from diegod.specs.volume_backups import PERIODS

@@ -14,16 +14,20 @@ from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume.group import NameArgument, app, find, paused_backups, reject_members
 from diegod.cli.volume.offsite import checked_snapshot_id
 from diegod.cli.volume.records import volume_view
-from diegod.cli.volume.recovery_sources import RecoverySource, SourceFinder
 from diegod.cli.volume.refill_progress import wait_for_cell, wait_for_refill
-from diegod.cli.volume.repository import FolderOption, unique_guid
+from diegod.cli.volume.repository import FolderOption
 from diegod.deploy.lookup.replica_cells import read_presence
-from diegod.deploy.lookup.workloads import or_none
+from diegod.deploy.volumes.recovery_sources import (
+    RESTORE_QUESTION,
+    RecoverySource,
+    SourceFinder,
+    is_being_restored,
+)
+from diegod.deploy.volumes.repositories import unique_guid
 from diegod.models.definitions.volume_locations import intact_directories
-from diegod.models.quantities import age
 from diegod.specs import volume_backups
 from diegod.specs.volume_backups import name_of
-from diegod.status.replicas import complete_replicas, failover_command
+from diegod.status.replicas import check_newer_replicas
 from diegod.v1.record_pb2 import ActualLrp, Cell, Volume, VolumeFolder, VolumeRefill
 from diegod.v1.volume_pb2 import VolumeStatus
 
@@ -100,12 +104,17 @@ async def recover(
             raise CliError(
                 "--snapshot requires --index, because several directories are lost", USAGE
             )
-        await _check_replicas(session, client, status, lost, is_explicit=empty or bool(wanted_id))
+        is_present, is_explicit = await read_presence(client, [status]), empty or bool(wanted_id)
+        for each in lost:
+            for line in check_newer_replicas(
+                status.volume, each, is_present, is_explicit=is_explicit
+            ):
+                session.say(line)
         if empty:
             is_done = await _discard(session, client, status.volume, lost, yes=yes)
         else:
             finder = SourceFinder(session, client, status, repository, folder, wanted_id)
-            new = [each for each in lost if has_choice or not await _is_running(client, each)]
+            new = [each for each in lost if has_choice or not await is_being_restored(client, each)]
             is_done = await _request_all(finder, new, cell, yes=yes)
         if not is_done:
             session.say("nothing was changed")
@@ -135,49 +144,14 @@ def _lost_directories(status: VolumeStatus, index: int | None) -> list[VolumeFol
     )
 
 
-async def _check_replicas(
-    session: Session,
-    client: "Client",
-    status: VolumeStatus,
-    lost: Sequence[VolumeFolder],
-    *,
-    is_explicit: bool,
-) -> None:
-    """Raise CliError if the default backup would replace the newer data of an available replica."""
-    volume, is_present = status.volume, await read_presence(client, [status])
-    for folder in (each for each in lost if not each.HasField("refill")):
-        for replica in complete_replicas(folder):
-            if 0 < replica.offer.complete_until.seconds < folder.backup.taken_at.seconds:
-                continue
-            found = (
-                f"volume {name_of(volume.name, folder.index)} has a replica on {replica.cell_id}, "
-                "which is probably newer than its backups"
-            )
-            fix = f"To use it: {failover_command(volume, folder.index)}"
-            if not is_present(replica.cell_id):
-                session.say(f"warning: {found}. To use it, start that machine instead")
-            elif is_explicit:
-                session.say(f"warning: {found}. {fix}")
-            else:
-                raise CliError(f"{found}. {fix}. To restore a backup, add --snapshot ID", REFUSED)
-
-
-async def _is_running(client: "Client", folder: VolumeFolder) -> bool:
-    """Return whether an earlier request is in progress and needs no client."""
-    if not folder.HasField("refill") or folder.refill.problem or folder.refill.replace:
-        return False
-    guid = folder.refill.task_guid
-    return not guid or await or_none(client.tasks.get(guid)) is not None
-
-
 async def _request_all(
     finder: SourceFinder, folders: Sequence[VolumeFolder], cell_id: str, *, yes: bool
 ) -> bool:
     volume = finder.status.volume
     plans = [(each, await finder.find(each)) for each in folders]
     for folder, source in plans:
-        _describe(finder, folder, source)
-    if plans and not is_agreed("Changes after the backup will be lost. Restore it?", yes=yes):
+        finder.describe(folder, source)
+    if plans and not is_agreed(RESTORE_QUESTION, yes=yes):
         return False
     for folder, source in plans:
         refill = VolumeRefill(
@@ -185,19 +159,6 @@ async def _request_all(
         )
         await _request(finder.client, volume, folder.index, refill, source)
     return True
-
-
-def _describe(finder: SourceFinder, folder: VolumeFolder, source: RecoverySource) -> None:
-    session = finder.session
-    which = f"Backup {finder.wanted_id}" if finder.wanted_id else "Its newest backup"
-    old = f"is {age(session.clock.wall() - source.taken_at_s)} old"
-    where = f"repository {source.repository.secret}" if source.repository else "off-site repository"
-    session.say(
-        f"volume {name_of(finder.status.volume.name, folder.index)} was on {folder.cell_id}. "
-        f"{which} {old if source.taken_at_s else 'has an unknown age'} ({where})"
-    )
-    if source.inconsistency:
-        session.say(f"warning: that backup is not crash-consistent: {source.inconsistency}")
 
 
 async def _request(
@@ -240,7 +201,7 @@ async def _wait_for_other_refills(session: Session, client: "Client", status: Vo
     intact = intact_directories(status)
     lost = [each for each in status.volume.folders if status.absent_cells and each not in intact]
     for folder in lost:
-        if not await _is_running(client, folder):
+        if not await is_being_restored(client, folder):
             return False
     for folder in lost:
         await _follow(session, client, status.volume.name, folder)

@@ -1,31 +1,16 @@
-"""Shared parts of the backup commands: repository options, listing snapshots, running a task."""
+"""Shared parts of the backup commands: the repository options, and running a task."""
 
-from collections.abc import Sequence
-from contextlib import suppress
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from diegod.cli.definition.attached import run_attached
-from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
+from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
 from diegod.cli.terminal.session import Session
-from diegod.deploy.checks.capacity import fit_task
 from diegod.deploy.checks.definitions import admitted
-from diegod.deploy.waiting.task_status import failure_line
-from diegod.models.deploy_errors import DeployError
+from diegod.deploy.volumes.repositories import unique_guid
 from diegod.models.errors import DomainError, Reason
-from diegod.models.hints.printable import one_line
-from diegod.models.limits import NAME_BYTES_MAX
-from diegod.specs import volume_backups, volume_snapshots
-from diegod.specs.volume_backups import Repository
-from diegod.specs.volume_snapshots import VolumeSnapshot
 from diegod.v1.definition_pb2 import TaskDefinition
-from diegod.v1.record_pb2 import Task
-from diegod.v1.stream_pb2 import LogChunk
-from diegod.world import RandomIds
-
-if TYPE_CHECKING:
-    from diegod.client import Client
 
 SecretOption = Annotated[
     str,
@@ -45,72 +30,6 @@ FolderOption = Annotated[
         "[cell.volumes.host].",
     ),
 ]
-
-
-async def find_repository(client: "Client", secret: str, domain: str, folder: str) -> Repository:
-    if not secret:
-        raise CliError(
-            "--repository SECRET is required. To create the secret: diegod secret set SECRET "
-            "RESTIC_REPOSITORY=@FILE RESTIC_PASSWORD=@FILE",
-            USAGE,
-        )
-    versions = await client.secrets.versions(secret, domain=domain)
-    repository = Repository(secret, frozenset(versions[0].keys), folder)
-    if lacking := repository.lacks:
-        keys = " ".join(f"{key}=@FILE" for key in lacking)
-        raise CliError(
-            f"secret {secret} is missing {' and '.join(lacking)}. To fix it: diegod secret set "
-            f"{secret} {keys}",
-            REFUSED,
-        )
-    return repository
-
-
-async def read_snapshots(
-    session: Session, client: "Client", name: str, domain: str, repository: Repository, cell_id: str
-) -> Sequence[VolumeSnapshot]:
-    """Return all snapshots, oldest first. Read them on `cell_id`, or on any cell if empty."""
-    definition = volume_backups.listing(name, domain, repository)
-    definition.task_guid = unique_guid(f"backups-{name}")
-    if cell_id:
-        definition.placement.cell_id = cell_id
-    await fit_to_cells(client, definition)
-    await client.tasks.desire(definition, cause="diegod volume backups")
-    task, reported = Task(), False
-    async for task in client.tasks.follow(definition.task_guid):
-        if task.state == Task.PENDING and task.placement_error and not reported:
-            reported = True
-            session.say(f"task {task.task_guid} is waiting: {task.placement_error}")
-    output = {LogChunk.STDOUT: b"", LogChunk.STDERR: b""}
-    if task.cell_id:
-        async for chunk in client.logs(task):
-            output[chunk.stream] += chunk.data
-    await client.tasks.delete(task.task_guid, cause="diegod volume backups")
-    errors = output[LogChunk.STDERR].decode(errors="replace").strip().splitlines()
-    errors = [one_line(line) for line in errors]
-    if task.failed:
-        why = errors[-1] if errors else one_line(failure_line(task))
-        raise CliError(f"cannot read the repository: {why}", FAILED, errors[:-1])
-    for line in errors:
-        session.say(f"restic: {line}")
-    try:
-        return volume_snapshots.parse(output[LogChunk.STDOUT])
-    except ValueError as error:
-        raise CliError(f"cannot read the repository: {error}", FAILED) from None
-
-
-async def fit_to_cells(client: "Client", definition: TaskDefinition) -> None:
-    """Lower the task's reservations to fit the cells.
-
-    A small server cannot reserve restic's memory limit in addition to a database.
-    """
-    with suppress(DeployError):  # the cells are full, so the task waits
-        await fit_task(client, await client.cells.list(), "the task", definition)
-
-
-def unique_guid(name: str) -> str:
-    suffix = f"-{RandomIds().new_id()[:8]}"
-    return name[: NAME_BYTES_MAX - len(suffix)] + suffix
 
 
 async def run_task(session: Session, definition: TaskDefinition, name: str) -> int:

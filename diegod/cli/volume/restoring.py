@@ -19,14 +19,8 @@ from diegod.cli.volume.group import (
     paused_backups,
     reject_members,
 )
-from diegod.cli.volume.repository import (
-    FolderOption,
-    SecretOption,
-    find_repository,
-    fit_to_cells,
-    read_snapshots,
-    run_task,
-)
+from diegod.cli.volume.repository import FolderOption, SecretOption, run_task
+from diegod.deploy.volumes.repositories import find_repository, fit_to_cells, read_snapshots
 from diegod.models.quantities import age
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs import volume_backups, volume_snapshots

@@ -1,6 +1,6 @@
 """Sends the request of each operation, and waits until the cluster has carried it out."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
@@ -11,7 +11,6 @@ from diegod.deploy.databases.records import StoredDatabase, find_database, missi
 from diegod.deploy.databases.watching import carry_out, require_controller
 from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.engines.registry import engine_named, engine_of, installed_engines, why_missing
-from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.databases.configuration import valid_configuration
@@ -19,7 +18,6 @@ from diegod.specs.databases.descriptions import description_of
 from diegod.specs.databases.engine import unknown_engine
 from diegod.v1 import database_pb2 as api
 from diegod.v1.backup_pb2 import BackupDestination
-from diegod.v1.volume_pb2 import VolumeStatus
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -155,38 +153,20 @@ async def restore_database(
     return RestoredDatabase(await find_database(client, new_name), restored)
 
 
-async def rotate_passwords(caller: Caller, client: "Client", name: str, only: str = "") -> None:
+async def rotate_passwords(
+    caller: Caller, client: "Client", name: str, only: str = "", *, expected_revision: int = 0
+) -> None:
     """Replace all passwords, or only those of one app or other workload."""
     await require_controller(client)
     request = api.RotateDatabaseRequest(
         cause="diegod db rotate",
+        expected_revision=expected_revision,
         plugin=await _plugin(client, name, DatabaseOptions()),
         domain=caller_domain(client),
         name=name,
         workload=only.removeprefix("lrp:").removeprefix("task:"),
     )
     await carry_out(caller, client, name, request)
-
-
-async def recover_database(
-    caller: Caller, client: "Client", name: str, is_confirmed: Callable[[str], bool]
-) -> bool:
-    """Replace the data of lost machines. Return False if the user declines."""
-    await require_controller(client)
-    database = await find_database(client, name)
-    status = database.volume or VolumeStatus()
-    intact = intact_directories(status)
-    lost = [each.cell_id for each in status.volume.folders if each not in intact]
-    source = "the primary" if intact else "the repository, without the unarchived commits"
-    source = source if status.volume.replicated_by else "its newest backup"
-    question = f"Give up the data of {name} on {' and '.join(lost)}, and copy it from {source}?"
-    if lost and len(intact) != 1 and not is_confirmed(question):
-        return False
-    request = api.RecoverDatabaseRequest(
-        cause="diegod db recover", domain=database.domain, name=name, lost_cell_ids=lost
-    )
-    await carry_out(caller, client, name, request)
-    return True
 
 
 async def check_unbound(client: "Client", database: StoredDatabase) -> None:
@@ -200,11 +180,15 @@ async def check_unbound(client: "Client", database: StoredDatabase) -> None:
 
 
 async def remove_database(
-    caller: Caller, client: "Client", name: str, *, delete_data: bool
+    caller: Caller, client: "Client", name: str, *, delete_data: bool, expected_revision: int = 0
 ) -> None:
     """Without `delete_data`, the volume and the secret remain, for `create_database`."""
     await require_controller(client)
     request = api.RemoveDatabaseRequest(
-        cause="diegod db rm", domain=caller_domain(client), name=name, delete_data=delete_data
+        cause="diegod db rm",
+        domain=caller_domain(client),
+        name=name,
+        delete_data=delete_data,
+        expected_revision=expected_revision,
     )
     await carry_out(caller, client, name, request)

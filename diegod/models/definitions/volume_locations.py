@@ -167,6 +167,11 @@ def intact_directories(status: VolumeStatus) -> list[VolumeFolder]:
     return [each for each in folders if not each.lost and each.cell_id not in missing]
 
 
+def lost_directories(status: VolumeStatus) -> list[VolumeFolder]:
+    intact = intact_directories(status)
+    return [each for each in status.volume.folders if each not in intact]
+
+
 def has_driver(drivers: Iterable[VolumeDriver], name: str) -> bool:
     """Return whether `drivers` includes the volume driver `name`, even if it is unusable."""
     return not name or any(each.name == name for each in drivers)

@@ -14,7 +14,7 @@ from diegod.raftbbs.api.member_handle import check_metadata_size
 from diegod.raftbbs.controllers.databases.actions import Action, Call, Steps
 from diegod.raftbbs.controllers.databases.controller import DatabaseController
 from diegod.raftbbs.controllers.databases.performer import drive, save_operation, send, set_problem
-from diegod.raftbbs.controllers.databases.requests import change, create, others, restore
+from diegod.raftbbs.controllers.databases.requests import change, create, others, recover, restore
 from diegod.raftbbs.controllers.databases.requests.turns import subject_of
 from diegod.raftbbs.controllers.databases.work import DatabaseWork
 from diegod.raftbbs.core.databases.operations import operation_key, stored_operation
@@ -40,7 +40,7 @@ class DatabaseOperations:
             DatabaseApi.CHANGE.name: partial(self._start, change.checked),
             DatabaseApi.RESTORE.name: partial(self._start, restore.checked),
             DatabaseApi.ROTATE.name: partial(self._start, others.checked_rotation),
-            DatabaseApi.RECOVER.name: partial(self._start, others.checked_recovery),
+            DatabaseApi.RECOVER.name: partial(self._start, recover.checked),
             DatabaseApi.REMOVE.name: partial(self._start, others.checked_removal),
             DatabaseApi.LEASE.name: self._lease,
         }

@@ -1,23 +1,21 @@
-"""Checks the requests that have no options: rotations, recoveries, removals and leases."""
+"""Checks the requests that have no options: rotations, removals and leases."""
 
 from diegod.database_tools.layout import INTERIM_MARK
 from diegod.internal.v1.command_pb2 import StartDatabaseOperation
 from diegod.models.databases.operations import LEASED, is_active
 from diegod.models.databases.records import not_running, require_roles_tools
-from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.raftbbs.controllers.databases.actions import Steps
 from diegod.raftbbs.controllers.databases.requests import options
-from diegod.raftbbs.controllers.databases.requests.member_machines import require_machines
 from diegod.raftbbs.controllers.databases.requests.turns import (
     existing,
     require_name,
     started,
     take_turn,
 )
-from diegod.raftbbs.controllers.databases.steps import recovery, removal
+from diegod.raftbbs.controllers.databases.steps import removal
 from diegod.raftbbs.controllers.databases.steps.programs import running_server
 from diegod.raftbbs.controllers.databases.work import DatabaseWork
 from diegod.specs.databases.credentials import binding_keys, possible_bindings
@@ -48,28 +46,6 @@ def checked_rotation(work: DatabaseWork, request: api.RotateDatabaseRequest) -> 
         raise not_running(found.record, server)
     work.stored.keys[:] = keys
     yield from ()
-    return started(work, command)
-
-
-def checked_recovery(work: DatabaseWork, request: api.RecoverDatabaseRequest) -> _Checked:
-    found, work.operation.kind = existing(work), DatabaseOperation.RECOVER
-    command, lost = take_turn(work, request.expected_revision), recovery.lost_directories(work)
-    cell_ids = [each.cell_id for each in lost]
-    if others := sorted({*cell_ids} - {*request.lost_cell_ids}):
-        why = f"{work.name} has lost its data on {' and '.join(others)}, which was not confirmed"
-        raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. Repeat the request")
-    has_members = bool(found.volume.volume.replicated_by)
-    if lost and has_members:
-        recovery.require_survivors(work)
-        server, own = found.require_server().definition, intact_directories(found.volume)
-        yield from require_machines(work, server.memory_mb, [x.cell_id for x in own], server)
-    elif not (lost or has_members or found.record.operation.kind):
-        why = f"database {work.name} is not lost: its data is on {found.parts.cell_id or 'no cell'}"
-        fix = f"To replace it with a backup: diegod volume restore {found.volume_name}"
-        raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. {fix}")
-    elif not lost:
-        work.note(f"no machine of {work.name} is missing")
-    work.stored.lost_cell_ids[:] = cell_ids
     return started(work, command)
 
 

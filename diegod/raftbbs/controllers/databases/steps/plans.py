@@ -77,6 +77,7 @@ PLANS: Mapping[int, Sequence[Step]] = {
         recovery.replace_directories,
         recovery.await_servers,
         replication.await_protection,
+        recovery.report_result,
     ),
     DatabaseOperation.REMOVE: _REMOVAL,
     DatabaseOperation.DELETE: (*_REMOVAL, removal.delete_volume, LAST_OF_DELETION),

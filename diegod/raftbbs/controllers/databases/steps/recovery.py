@@ -1,28 +1,23 @@
 """Replaces the directories of a database's lost machines."""
 
 from diegod.database_tools.layout import MEMBERS
-from diegod.models.definitions.volume_locations import intact_directories, refill_state
+from diegod.models.definitions.volume_locations import intact_directories, lost_directories
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
-from diegod.raftbbs.controllers.databases.actions import Steps, Wait, blocked, call
+from diegod.raftbbs.controllers.databases.actions import Steps, Wait, call
+from diegod.raftbbs.controllers.databases.steps import refills
 from diegod.raftbbs.controllers.databases.steps.programs import running_server
 from diegod.raftbbs.controllers.databases.steps.rollouts import await_rollout
 from diegod.raftbbs.controllers.databases.work import DatabaseWork
 from diegod.rpc.methods.resources import VolumeApi
 from diegod.rpc.methods.workloads import LrpApi
 from diegod.v1.lrp_pb2 import ControlLrpRequest
-from diegod.v1.record_pb2 import VolumeFolder
-from diegod.v1.volume_pb2 import GiveUpVolumeFolderRequest, RecoverVolumeRequest
-
-
-def lost_directories(work: DatabaseWork) -> list[VolumeFolder]:
-    status = work.database.volume
-    return [each for each in status.volume.folders if each not in intact_directories(status)]
+from diegod.v1.volume_pb2 import GiveUpVolumeFolderRequest
 
 
 def require_survivors(work: DatabaseWork) -> None:
     """Require a primary for a new member to copy, and a majority in etcd to admit it."""
-    database, lost = work.database, lost_directories(work)
+    database, lost = work.database, lost_directories(work.database.volume)
     count = len(database.volume.volume.folders) - len(lost)
     if lost and (count == 1 or (count and not running_server(work, database))):
         raise DeployError(
@@ -48,13 +43,13 @@ def stop_lost_members(work: DatabaseWork) -> Steps[None]:
 
 
 def replace_directories(work: DatabaseWork) -> Steps[None]:
-    name = work.database.volume_name
-    for each in (x for x in lost_directories(work) if x.cell_id in work.stored.lost_cell_ids):
+    name, lost = work.database.volume_name, lost_directories(work.database.volume)
+    for each in (x for x in lost if x.cell_id in work.stored.lost_cell_ids):
         if _has_members(work):
             request = GiveUpVolumeFolderRequest(name=name, index=each.index)
             yield from call(VolumeApi.GIVE_UP_FOLDER, request)
-        elif not each.HasField("refill") or each.refill.problem:
-            yield from call(VolumeApi.RECOVER, RecoverVolumeRequest(name=name, index=each.index))
+        elif not refills.is_being_restored(work, each):
+            yield from refills.request_refill(work, each)
 
 
 def await_servers(work: DatabaseWork) -> Steps[None]:
@@ -64,13 +59,25 @@ def await_servers(work: DatabaseWork) -> Steps[None]:
     while _has_members(work) and len(work.database.volume.volume.folders) < MEMBERS:
         why = f"a member of {work.name} has no machine. See: {work.database.command('explain')}"
         yield Wait("a new member is being placed", DeployError(Reason.NOT_PLACED, why))
-    while folder := next(
-        (x for x in work.database.volume.volume.folders if x.HasField("refill")), None
-    ):
-        why = f"the volume of {work.name} {refill_state(folder)}"
-        yield blocked(DeployError(Reason.FAILED, why)) if folder.refill.problem else Wait(why)
-    if server := work.database.parts.server:
+    yield from refills.await_refill(work)
+    if (server := work.database.parts.server) and server.stopped:
+        work.note(f"{work.name} is stopped. To start it: {work.database.command('lrp start')}")
+    elif server:
         yield from await_rollout(work, server)
+
+
+def report_result(work: DatabaseWork) -> Steps[None]:
+    """A request that only cancels a stuck operation has no other step."""
+    cell_id, lost = work.database.parts.cell_id, work.stored.lost_cell_ids
+    if not lost:
+        work.note(f"no machine of {work.name} is missing")
+    elif _has_members(work):
+        work.note(f"database {work.name} has all its members")
+    elif cell_id in lost:
+        work.note(f"database {work.name} is on {cell_id} again")
+    else:
+        work.note(f"database {work.name} is restored on {cell_id}")
+    yield from ()
 
 
 def _control(work: DatabaseWork, verb: ControlLrpRequest.Verb.ValueType) -> Steps[None]:

@@ -1,0 +1,1 @@
+"""Reads the backups of volumes, for their restore and their recovery."""

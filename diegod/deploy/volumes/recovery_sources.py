@@ -1,0 +1,116 @@
+"""Finds and describes the backup from which a lost directory of a volume is restored."""
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from diegod.deploy.caller import Caller
+from diegod.deploy.lookup.workloads import or_none
+from diegod.deploy.volumes.repositories import find_repository, read_snapshots
+from diegod.models.deploy_errors import DeployError
+from diegod.models.errors import Reason
+from diegod.models.quantities import age
+from diegod.models.timestamps import seconds
+from diegod.specs import volume_recovery, volume_snapshots
+from diegod.specs.volume_backups import Repository, folder_of, name_of
+from diegod.specs.volume_snapshots import AmbiguousSnapshotError, BackupSource, NoSnapshotError
+from diegod.v1.record_pb2 import Volume, VolumeFolder
+from diegod.v1.volume_pb2 import VolumeStatus
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+RESTORE_QUESTION = "Changes after the backup will be lost. Restore it?"
+
+
+@dataclass(frozen=True)
+class RecoverySource:
+    snapshot_id: str  # empty: the newest one, which the cell finds
+    taken_at_s: float = 0.0  # 0: unknown
+    repository: Repository | None = None  # None: the cluster's off-site repository
+    inconsistency: str = ""
+
+
+@dataclass(frozen=True)
+class SourceFinder:
+    """Finds a backup. `secret`, `host_folder` and `wanted_id` are options of `volume recover`."""
+
+    caller: Caller
+    client: "Client"
+    status: VolumeStatus
+    secret: str = ""
+    host_folder: str = ""
+    wanted_id: str = ""
+
+    async def find(self, folder: VolumeFolder) -> RecoverySource:
+        """Raises DeployError if there is no backup."""
+        backup, status = folder.backup, self.status
+        if self.secret or self.host_folder:
+            return await self._in_repository(folder, self.secret, self.host_folder)
+        own = await _scheduled_repository(self.client, status.volume, folder.index)
+        if own is not None and not volume_recovery.has_offsite_backup(status, folder):
+            return await self._in_repository(folder, *own)
+        if own is not None:
+            flags = f"--repository {own[0]}" + (f" --folder {own[1]}" if own[1] else "")
+            self.caller.note(
+                f"to use the backups of the volume's own schedule, add {flags} to diegod volume "
+                "recover"
+            )
+        is_newest = backup.snapshot_id and self.wanted_id.startswith(backup.snapshot_id)
+        if self.wanted_id and status.has_offsite_repository and not is_newest:
+            return RecoverySource(self.wanted_id)
+        newest_id = volume_recovery.offsite_snapshot_id(status, folder)
+        return RecoverySource(
+            self.wanted_id or newest_id, seconds(backup.taken_at), None, backup.inconsistency
+        )
+
+    def describe(self, folder: VolumeFolder, source: RecoverySource) -> None:
+        caller, repository = self.caller, source.repository
+        which = f"Backup {self.wanted_id}" if self.wanted_id else "Its newest backup"
+        old = f"is {age(caller.clock.wall() - source.taken_at_s)} old"
+        where = f"repository {repository.secret}" if repository else "off-site repository"
+        caller.note(
+            f"volume {name_of(self.status.volume.name, folder.index)} was on {folder.cell_id}. "
+            f"{which} {old if source.taken_at_s else 'has an unknown age'} ({where})"
+        )
+        if source.inconsistency:
+            caller.warn(f"warning: that backup is not crash-consistent: {source.inconsistency}")
+
+    async def _in_repository(
+        self, folder: VolumeFolder, secret: str, host_folder: str
+    ) -> RecoverySource:
+        volume = self.status.volume
+        repository = await find_repository(self.client, secret, volume.domain, host_folder)
+        snapshots = await read_snapshots(
+            self.caller, self.client, volume.name, volume.domain, repository, cell_id=""
+        )
+        if not self.wanted_id:
+            chosen = volume_recovery.newest_snapshot(snapshots, volume, folder, secret)
+            return RecoverySource(chosen.id, chosen.taken_at_s, repository)
+        source = BackupSource(volume.domain, volume.name, folder.index, volume)
+        try:
+            chosen = volume_snapshots.choose(snapshots, source, self.wanted_id)
+        except (NoSnapshotError, AmbiguousSnapshotError) as error:
+            raise DeployError(Reason.FAILED, f"nothing was restored: {error}") from None
+        if chosen.path:
+            why = f"has only {chosen.path} in that snapshot"
+            raise volume_recovery.no_backup(volume, folder, why)
+        return RecoverySource(chosen.id, chosen.taken_at_s, repository)
+
+
+async def is_being_restored(client: "Client", folder: VolumeFolder) -> bool:
+    """Return whether an earlier request is in progress and needs no client."""
+    if not volume_recovery.is_refilling(folder):
+        return False
+    guid = folder.refill.task_guid
+    return not guid or await or_none(client.tasks.get(guid)) is not None
+
+
+async def _scheduled_repository(
+    client: "Client", volume: Volume, index: int
+) -> tuple[str, str] | None:
+    for schedule in await client.schedules.list(domain=volume.domain):
+        if folder_of(schedule.task.needs) == (volume.name, index):
+            task = (await client.schedules.get(schedule.name)).definition.task
+            if found := volume_recovery.repository_of(task):
+                return found
+    return None

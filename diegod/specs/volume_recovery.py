@@ -1,0 +1,76 @@
+"""Chooses the backup that replaces a lost directory of a volume. Pure.
+
+`volume recover` and the controller of databases share these rules.
+"""
+
+from collections.abc import Collection, Sequence
+
+from diegod.models.definitions.volume_locations import recover_command
+from diegod.models.deploy_errors import DeployError
+from diegod.models.errors import Reason
+from diegod.specs.volume_backups import FOLDER_PATH, PASSWORD, Repository, name_of
+from diegod.specs.volume_snapshots import BackupSource, VolumeSnapshot, backups_of
+from diegod.v1.definition_pb2 import TaskDefinition
+from diegod.v1.record_pb2 import Volume, VolumeFolder
+from diegod.v1.volume_pb2 import VolumeStatus
+
+
+def repository_of(backup_task: TaskDefinition) -> tuple[str, str] | None:
+    """Return the secret and the host directory of the repository that a backup task writes."""
+    folders = (each.host_folder for each in backup_task.volume_mounts if each.path == FOLDER_PATH)
+    secrets = (each.name for each in backup_task.secrets if each.key == PASSWORD)
+    return next(((secret, next(folders, "")) for secret in secrets), None)
+
+
+def checked_repository(secret: str, keys: Collection[str], host_folder: str) -> Repository:
+    """Raises DeployError if the secret lacks a key."""
+    repository = Repository(secret, frozenset(keys), host_folder)
+    if lacking := repository.lacks:
+        fix = f"diegod secret set {secret} {' '.join(f'{key}=@FILE' for key in lacking)}"
+        why = f"secret {secret} is missing {' and '.join(lacking)}"
+        raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. To fix it: {fix}")
+    return repository
+
+
+def has_offsite_backup(status: VolumeStatus, folder: VolumeFolder) -> bool:
+    """It is preferred to a schedule's backup, because only it is taken with the writers paused."""
+    return status.has_offsite_repository and bool(folder.backup.snapshot_id)
+
+
+def offsite_snapshot_id(status: VolumeStatus, folder: VolumeFolder) -> str:
+    """Return the newest off-site backup for a refill. Raises DeployError if there is none.
+
+    With "", the cell finds the newest crash-consistent one.
+    """
+    if not status.has_offsite_repository:
+        raise no_backup(status.volume, folder, "has no backup schedule and no off-site backups")
+    # A restored store requests a refill, and can be older than the first backup.
+    if not (folder.backup.snapshot_id or folder.HasField("refill")):
+        raise no_backup(status.volume, folder, "has no off-site backup")
+    return folder.backup.snapshot_id if folder.backup.inconsistency else ""
+
+
+def newest_snapshot(
+    snapshots: Sequence[VolumeSnapshot], volume: Volume, folder: VolumeFolder, secret: str
+) -> VolumeSnapshot:
+    """Return the newest complete backup of the directory's data. Raises DeployError."""
+    source = BackupSource(volume.domain, volume.name, folder.index, volume)
+    for each in reversed(backups_of(snapshots, source.full_name)):
+        if each.path == "" and source.is_current(each):
+            return each
+    raise no_backup(volume, folder, f"has no complete backup of its data in {secret}")
+
+
+def no_backup(volume: Volume, folder: VolumeFolder, why: str) -> DeployError:
+    command = recover_command(volume, folder.index)
+    return DeployError(
+        Reason.RESOURCE_CONFLICT,
+        f"volume {name_of(volume.name, folder.index)} {why}. Select a backup with the option "
+        "--repository SECRET or --snapshot ID of diegod volume recover, or start with an empty "
+        f"volume: {command} --empty",
+    )
+
+
+def is_refilling(folder: VolumeFolder) -> bool:
+    """Whether an earlier request restores the lost directory, provided that its task exists."""
+    return folder.HasField("refill") and not (folder.refill.problem or folder.refill.replace)
