@@ -125,9 +125,15 @@ def of_volume(volume: Volume, schedules: Sequence[TaskSchedule]) -> Iterator[Com
 
 def of_database(database: DatabaseSummary) -> Iterator[Command]:
     name, domain = database.name, ("-d", database.domain)
-    if database.operation:
-        yield "finish the interrupted command", (*shlex.split(database.operation_command)[1:],)
-        return
+    if operation := database.current_operation:
+        for purpose, line in (
+            ("finish the operation", database.operation_command),
+            ("cancel the operation", operation.cancel_command),
+        ):
+            if line:
+                yield purpose, (*shlex.split(line)[1:],)
+        if database.state in NEXT_STEPS:
+            return
     if database.state in NEXT_STEPS:
         purpose, verb = NEXT_STEPS[database.state]
         yield purpose, (*verb.split(), name, *domain)

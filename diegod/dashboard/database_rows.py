@@ -8,6 +8,12 @@ from diegod.deploy.databases.summary import DatabaseSummary
 from diegod.models.cluster.alarms import fix_text
 from diegod.models.quantities import amount
 from diegod.views import databases as texts
+from diegod.views.database_operations import (
+    notable_operation,
+    operation_activity,
+    operation_fields,
+    operation_label,
+)
 
 
 def database_key(database: StoredDatabase) -> str:
@@ -17,6 +23,7 @@ def database_key(database: StoredDatabase) -> str:
 def database_row(
     database: StoredDatabase, summary: DatabaseSummary, now: float, context: str | None
 ) -> dict[str, Any]:
+    operation = notable_operation(summary)
     return {
         "key": database_key(database),
         "name": summary.name,
@@ -25,6 +32,14 @@ def database_row(
         "plugin": summary.missing_plugin,
         "state": summary.state,
         "note": texts.state_note(summary, now),
+        "operation": operation
+        and {
+            "state": operation.state,
+            "label": operation_label(operation),
+            "activity": operation_activity(summary),
+            "fields": [*operation_fields(summary, now)],
+        },
+        "revision": str(summary.revision or ""),
         "size": amount(summary.data_bytes),
         "restorable": texts.restorable_text(summary, now),
         "apps": summary.apps,

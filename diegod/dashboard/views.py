@@ -9,7 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from diegod.dashboard import commands
-from diegod.dashboard.actions import offers
+from diegod.dashboard.actions import database_offers, offers
 from diegod.dashboard.actions.requests import ActionRequest, OfferFilter
 from diegod.dashboard.app_views import AppViews, variable_values
 from diegod.dashboard.apps import AppReader
@@ -105,12 +105,15 @@ class PageViews:
         rows, names = [], [each.app.name for each in apps if each.app.domain == domain]
         for database, summary in zip(found, summaries, strict=True):
             row = database_row(database, summary, self._clock.wall(), self._context)
-            offered = offers.of_database(database, summary, listed, names) if ref else ()
+            backups, now = self._board.backups, self._clock.wall()
+            offered = database_offers.of_database(database, summary, listed, names, backups, now)
             suggested = self._commands(commands.of_database(summary))
-            rows.append(row | {"commands": suggested, "actions": self._offered(user, offered)})
+            actions = self._offered(user, offered if ref else ())
+            rows.append(row | {"commands": suggested, "actions": actions})
         own = caller_domain(self._client)
         engines = {each.name: each.title for each in installed_engines()}
-        new = offers.of_new_database(own if has_domain(user, own) else user.domains[0], engines)
+        domain = own if has_domain(user, own) else user.domains[0]
+        new = database_offers.of_new_database(domain, engines)
         return {"databases": rows, "actions": self._offered(user, new)}
 
     async def _projects(self, user: User, ref: str) -> _View:

@@ -16,6 +16,8 @@ from diegod.deploy.databases.summary import (
     DatabaseMember,
     DatabaseState,
     DatabaseSummary,
+    OperationState,
+    OperationSummary,
     PrimaryChange,
     RestorablePeriod,
 )
@@ -55,6 +57,8 @@ __all__ = [
     "DomainError",
     "ImportResult",
     "NotStartedError",
+    "OperationState",
+    "OperationSummary",
     "PrimaryChange",
     "Reason",
     "RestorablePeriod",

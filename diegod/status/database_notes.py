@@ -96,10 +96,15 @@ def stuck_alarms(database: Database) -> Iterator[Alarm]:
         yield _warning(database, STUCK, f"{what}: {operation.problem}", fix, cancel_hint(database))
 
 
+def is_cancelled_by_deletion(database: Database) -> bool:
+    """Whether the operation creates a database that has never had a server."""
+    is_new = database.operation.kind in (_Operation.CREATE, _Operation.RESTORE)
+    return is_new and not (database.has_server or database.image.rootfs)
+
+
 def cancel_hint(database: Database) -> str:
     """Return the command that cancels a stuck operation."""
-    is_new = database.operation.kind in (_Operation.CREATE, _Operation.RESTORE)
-    if is_new and not (database.has_server or database.image.rootfs):
+    if is_cancelled_by_deletion(database):
         return database_command(database, "db rm", "--delete-data")
     return database_command(database, "db recover")
 

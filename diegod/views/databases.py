@@ -11,10 +11,15 @@ from diegod.deploy.databases.sessions import (
 )
 from diegod.deploy.databases.summary import DatabaseState, DatabaseSummary
 from diegod.models.cluster.alarms import fix_text
-from diegod.models.databases.operations import OPERATION_NOUNS
 from diegod.models.quantities import age, amount, amount_mb
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION
+from diegod.views.database_operations import (
+    notable_operation,
+    operation_activity,
+    operation_fields,
+    operation_label,
+)
 from diegod.views.tables import Column, RecordView
 
 _UNKNOWN = "unknown"
@@ -23,7 +28,7 @@ _TABLES_SHOWN = 10
 _STATE_NOTES = {
     DatabaseState.UNKNOWN: "its cell is missing or unreachable, or has no current report",
     DatabaseState.REMOVED: "its data is retained",
-    DatabaseState.INCOMPLETE: "a command is in progress, or was interrupted and can be repeated",
+    DatabaseState.INCOMPLETE: "its creation, restore or deletion has not finished",
 }
 #: The purpose of each command, and its arguments before the database's name.
 NEXT_STEPS = {
@@ -50,6 +55,9 @@ def database_view(now: float) -> RecordView[DatabaseSummary]:
             Column("CELL", lambda row: row.cell_id, wide=True),
             Column("MEMORY", _memory_text, wide=True),
             Column("FREE DISK", lambda row: amount(row.disk_free_bytes), wide=True),
+            Column(
+                "OPERATION", operation_activity, wide=True, needed_by=lambda x: bool(x.operation)
+            ),
         ],
         name=lambda row: row.name,
         form=DatabaseSummary.form,
@@ -63,8 +71,7 @@ def database_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
     yield "engine", engine_text(row)
     yield "plugin", row.missing_plugin
     yield "state", _state_line(row, now)
-    if row.operation:
-        yield "unfinished", _operation_line(row)
+    yield from operation_fields(row, now)
     for each in row.alarms:
         yield "alarm", f"{each.what}. {fix_text(each.fix, each.command, '')}"
     yield "apps", ", ".join(row.apps) or "none"
@@ -73,6 +80,7 @@ def database_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
     yield "row-level security", _row_security_text(row.unenforced_policy_tables or ())
     yield from member_fields(row) if row.members else [("cell", row.cell_id)]
     yield "volume", row.volume
+    yield "revision", str(row.revision or "")
     yield "tools", _tools_text(row)
     if row.image_checked_at:
         yield "image", f"had the newest packages {_ago(row.image_checked_at, now)}"
@@ -199,15 +207,10 @@ def _state_text(row: DatabaseSummary) -> str:
     count = len(row.alarms)
     texts = (
         "removed, data retained" if row.state is DatabaseState.REMOVED else str(row.state),
-        row.operation and f"unfinished {OPERATION_NOUNS[row.operation]}",
+        operation_label(notable_operation(row)),
         f"{count} alarm{'' if count == 1 else 's'}" if count else "",
     )
     return ", ".join(filter(None, texts))
-
-
-def _operation_line(row: DatabaseSummary) -> str:
-    noun = OPERATION_NOUNS[row.operation]
-    return f"{noun}. If its command was interrupted, run: {row.operation_command}"
 
 
 def state_note(row: DatabaseSummary, now: float) -> str:

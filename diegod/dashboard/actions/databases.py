@@ -1,8 +1,14 @@
-"""Declares the actions that create, bind and restore a database."""
+"""Declares the actions for databases."""
 
 from datetime import datetime
+from functools import partial
 
-from diegod.dashboard.actions.declaration import ActionCall, ActionInput, DashboardAction
+from diegod.dashboard.actions.declaration import (
+    ActionCall,
+    ActionInput,
+    DashboardAction,
+    list_items,
+)
 from diegod.deploy.apps.database_bindings import BindOptions
 from diegod.deploy.bindings.moving import move_bindings
 from diegod.deploy.bindings.targets import bind_database, unbind_database
@@ -10,8 +16,14 @@ from diegod.deploy.databases.operations import (
     DatabaseOptions,
     create_database,
     moment_text,
+    remove_database,
     restore_database,
+    rotate_passwords,
+    update_database,
 )
+from diegod.deploy.databases.recovery import recover_database
+from diegod.models.deploy_errors import DeployError
+from diegod.models.errors import Reason
 
 REPLACEMENT = "--replacement"
 
@@ -21,6 +33,44 @@ async def _create(call: ActionCall) -> None:
     options = DatabaseOptions(engine=call.values.get("engine", ""), memory_mb=int(memory or 0))
     await create_database(call.caller, call.client, name, options)
     call.caller.note(f"database {name} is ready")
+
+
+async def _update(call: ActionCall) -> None:
+    values = call.values
+    settings = [each.partition("=") for each in list_items(values["settings"])]
+    if not all(name and sign for name, sign, _ in settings):
+        raise DeployError(Reason.INVALID_REQUEST, "each setting must have the form NAME=VALUE")
+    options = DatabaseOptions(
+        memory_mb=int(values["memory"] or 0),
+        size_mb=int(values["size"] or 0),
+        replicas=int(values["replicas"] or 0),
+        settings={name: value for name, _, value in settings},
+        extensions=(*list_items(values["extensions"]),),
+    )
+    await update_database(call.caller, call.client, call.name, options)
+
+
+async def _rotate(call: ActionCall) -> None:
+    only = call.values["workload"]
+    await rotate_passwords(call.caller, call.client, call.name, only)
+    call.caller.note(f"the old passwords of {only or call.name} are invalid")
+
+
+async def _recover(call: ActionCall) -> None:
+    """The user has confirmed only the loss and the operation that the page showed."""
+    cell_ids, revision = call.values["cells"].split(), int(call.values["revision"])
+    await recover_database(
+        call.caller, call.client, call.name, cell_ids=cell_ids, expected_revision=revision
+    )
+
+
+async def _remove(call: ActionCall, *, delete_data: bool) -> None:
+    revision = int(call.values["revision"])
+    await remove_database(
+        call.caller, call.client, call.name, delete_data=delete_data, expected_revision=revision
+    )
+    data = ", with its data" if delete_data else ". Its data remains"
+    call.caller.note(f"database {call.name} is removed{data}")
 
 
 async def _bind(call: ActionCall) -> None:
@@ -78,6 +128,22 @@ _RESTORE_INPUTS = {
         },
     ),
 }  # fmt: skip
+_UPDATE_FLAGS = (
+    "--memory={memory} --size={size} --replicas={replicas} --set={settings} "
+    "--extension={extensions}"
+)
+_UPDATE_INPUTS = {
+    "memory": ActionInput("Memory in MB", "number", "Empty: unchanged.", True),
+    "size": ActionInput("Size of its volume in MB", "number", "Empty: unchanged.", True),
+    "replicas": ActionInput(
+        "Servers", "choice", is_optional=True,
+        choices={"": "Unchanged", "3": "Three, with automatic failover", "1": "One"},
+    ),
+    "settings": ActionInput(
+        "Settings", "list", "One NAME=VALUE per line. An empty value restores the default.", True
+    ),
+    "extensions": ActionInput("Extensions to add", "list", "One name per line.", True),
+}  # fmt: skip
 _PAGE = "database/{domain}/{database}"
 
 DATABASE_ACTIONS = {
@@ -95,6 +161,35 @@ DATABASE_ACTIONS = {
     "db/finish": DashboardAction(
         "Finish the creation", "db create {name}", _create,
         "Use this if the creation was interrupted.",
+    ),
+    "db/update": DashboardAction(
+        "Update", f"db update {{name}} {_UPDATE_FLAGS}", _update,
+        "Without any value, this installs the newest packages. A change restarts the server, which "
+        "closes its connections.",
+        _UPDATE_INPUTS,
+    ),
+    "db/rotate": DashboardAction(
+        "Rotate passwords", "db rotate {name} {workload}", _rotate,
+        "Bound apps and services restart twice. Running tasks lose their connections.",
+        {"workload": ActionInput("Only for", hint="A workload. Empty: all.", is_optional=True)},
+    ),
+    "db/recover": DashboardAction(
+        "Recover", "db recover {name}", _recover,
+        "A machine that will return needs no recovery.", given=("cells", "revision"),
+    ),
+    "db/cancel": DashboardAction(
+        "Cancel the operation", "db recover {name}", _recover,
+        "The cluster stops trying. The steps that it has finished are not undone.",
+        given=("cells", "revision"),
+    ),
+    "db/remove": DashboardAction(
+        "Remove", "db rm {name}", partial(_remove, delete_data=False),
+        "The server is removed. Its data remains, so you can start it again.", given=("revision",),
+    ),
+    "db/delete": DashboardAction(
+        "Delete with its data", "db rm {name} --delete-data", partial(_remove, delete_data=True),
+        "This permanently deletes the data, the local backups and the passwords of {name}.",
+        given=("revision",),
     ),
     "app/bind": DashboardAction(
         "Bind a database", f"db bind {{database}} {{name}} {_BIND_FLAGS}", _bind, _BIND,

@@ -28,10 +28,16 @@ class ActionInput:
 
     label: str
     #: `lines` and `secret` retain spaces and line breaks. A `moment` is in RFC 3339.
-    kind: Literal["text", "number", "lines", "secret", "choice", "moment"] = "text"
+    #: A `list` has one item per line, and the command repeats its word for each.
+    kind: Literal["text", "number", "lines", "list", "secret", "choice", "moment"] = "text"
     hint: str = ""
     is_optional: bool = False  # while it is empty, the command omits the word that contains it
     choices: Mapping[str, str] = field(default_factory=dict)  # value -> text. Or the offer has them
+    digits_max: int = 9  # of a number
+
+
+def list_items(value: str) -> list[str]:
+    return [each.strip() for each in value.splitlines() if each.strip()]
 
 
 @dataclass(frozen=True)

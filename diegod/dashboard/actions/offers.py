@@ -1,19 +1,12 @@
 """Selects the actions that a page offers for a record. Pure. The BBS decides who may run them."""
 
-import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import count
+from collections.abc import Iterable, Iterator, Sequence
 
-from diegod.dashboard.actions.databases import REPLACEMENT
 from diegod.dashboard.actions.requests import ActionRequest
 from diegod.dashboard.apps import ShownApp
-from diegod.deploy.databases.records import StoredDatabase
-from diegod.deploy.databases.summary import DatabaseState, DatabaseSummary
-from diegod.engines.builtin import DEFAULT_ENGINE
 from diegod.specs.apps.procfile import WEB
 from diegod.specs.apps.rollback import restored_config, rollback_effects
 from diegod.v1.app_pb2 import Release
-from diegod.v1.database_pb2 import DatabaseOperation
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import Cell, DesiredLrp, Rollout, Task, TaskSchedule
 
@@ -39,45 +32,6 @@ def rollbacks(shown: ShownApp, default_hostname: str) -> list[ActionRequest]:
         values = {"release": str(each.number), "current": str(current.number)}
         offers.append(ActionRequest("app/rollback", each.app, each.domain, values, effects=effects))
     return offers
-
-
-def of_new_database(domain: str, engines: Mapping[str, str]) -> Iterator[ActionRequest]:
-    initial = {"engine": DEFAULT_ENGINE.name}
-    yield ActionRequest("db/create", "", domain, initial, choices={"engine": engines})
-
-
-def of_database(
-    database: StoredDatabase,
-    summary: DatabaseSummary,
-    others: Collection[StoredDatabase],
-    apps: Iterable[str],
-) -> Iterator[ActionRequest]:
-    """`others` and `apps` are those of its domain."""
-    name, domain, operation = database.name, database.domain, database.record.operation
-    if summary.missing_plugin:
-        return
-    if operation.kind == DatabaseOperation.RESTORE and operation.source:
-        moment = operation.moment.ToJsonString() if operation.HasField("moment") else ""
-        values = {"moment": moment, "database": name, "use": REPLACEMENT * operation.is_replacement}
-        yield ActionRequest("db/resume", operation.source, domain, values)
-    elif operation.kind == DatabaseOperation.CREATE:
-        yield ActionRequest("db/finish", name, domain)
-    if summary.state is DatabaseState.INCOMPLETE:
-        return
-    if summary.state is DatabaseState.REMOVED:
-        yield ActionRequest("db/start", name, domain)
-    elif database.lrp and database.lrp.stopped:
-        yield ActionRequest("lrp/start", database.lrp.process_guid, domain)
-    elif unbound := {each: each for each in apps if each not in summary.apps}:
-        yield ActionRequest("db/bind", name, domain, choices={"app": unbound})
-    if summary.has_archive and not summary.restore_obstacle:
-        taken = {each.name for each in others}
-        stem = re.sub(r"-[0-9]+$", "", name)
-        new = next(x for x in (f"{stem}-{n}" for n in count(2)) if x not in {name, *taken})
-        yield ActionRequest("db/restore", name, domain, {"database": new, "use": REPLACEMENT})
-    alike = [x.name for x in others if x.record.engine == database.record.engine and x.name != name]
-    if alike and summary.state is DatabaseState.RUNNING:
-        yield ActionRequest("db/switch", name, domain, choices={"old": {x: x for x in alike}})
 
 
 def of_project(name: str, lrps: Iterable[DesiredLrp]) -> Iterator[ActionRequest]:

@@ -1,13 +1,13 @@
 """An action with its record and its values, and the form that a page shows for it. Pure."""
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, tzinfo
 from typing import Any
 
 from diegod.dashboard.actions.catalog import ACTIONS
-from diegod.dashboard.actions.declaration import DashboardAction
+from diegod.dashboard.actions.declaration import DashboardAction, list_items
 from diegod.dashboard.commands import command_line, in_domain
 from diegod.dashboard.rights import has_domain
 from diegod.v1.user_pb2 import User
@@ -23,6 +23,7 @@ class ActionRequest:
     choices: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # by input
     time_zone: tzinfo = UTC  # the browser's
     effects: Sequence[str] = ()  # in an offer: sentences that the confirmation adds to the warning
+    title: str = ""  # in an offer: it replaces that of the action
 
     @property
     def action(self) -> DashboardAction:
@@ -46,8 +47,15 @@ class ActionRequest:
         domain = self.domain if action.has_domain_flag and self.domain != own_domain else ""
         for template in action.command.split("&&"):
             used = (x for x in template.split() if omitted.isdisjoint(re.findall(r"{(\w+)}", x)))
-            lines.append(command_line(in_domain(tuple(map(self.text, used)), domain), context))
+            words = tuple(word for each in used for word in self._words(each))
+            lines.append(command_line(in_domain(words, domain), context))
         return " && ".join(lines)
+
+    def _words(self, template: str) -> Iterator[str]:
+        for name, each in self.action.inputs.items():
+            if each.kind == "list" and f"{{{name}}}" in template:
+                return (template.format_map({name: x}) for x in list_items(self.values[name]))
+        return iter([self.text(template)])
 
 
 @dataclass(frozen=True)
@@ -72,7 +80,7 @@ class OfferFilter:
             "name": offer.name,
             "domain": offer.domain,
             "values": offer.values,
-            "title": offer.text(action.title),
+            "title": offer.title or offer.text(action.title),
             "warning": offer.text(action.warning) + "".join(f" {each}." for each in offer.effects),
             "command": without_inputs.command(self.own_domain, self.context),
             "inputs": [

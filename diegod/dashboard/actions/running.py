@@ -22,10 +22,10 @@ from diegod.world import Clock
 Progress = asyncio.Queue[Mapping[str, Any]]
 
 _RUNNING_MAX = 20
-_DIGITS_MAX = 9
 _MINUTES_PER_DAY = 24 * 60
 #: The values of offers that are numbers.
 _GIVEN = {each: ActionInput(each, "number") for each in ("release", "current", "version")}
+_GIVEN["revision"] = ActionInput("revision", "number", digits_max=19)
 
 _log = structlog.get_logger("dashboard")
 
@@ -57,7 +57,7 @@ def _problem(field: ActionInput, value: str) -> str:
     """Return why a value is invalid, without the value."""
     if not value:
         return "" if field.is_optional or field.kind == "lines" else "must not be empty"
-    if field.kind == "number" and not (value.isdecimal() and len(value) <= _DIGITS_MAX):
+    if field.kind == "number" and not (value.isdecimal() and len(value) <= field.digits_max):
         return "must be a whole number, such as 2"
     if field.choices and value not in field.choices:
         return f"must be one of {sorted(field.choices)}"

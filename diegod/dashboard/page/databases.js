@@ -11,10 +11,14 @@ import { liveTable } from "./table.js";
 const appSpans = (row) => [...row.apps.map((name) => linkTo("app", `${row.domain}/${name}`, name)), ...row.workloads];
 const alarmTag = ({ alarms }) => alarms.length > 0 && { text: counted(alarms.length, "alarm", "alarms"), look: "tag odd" };
 const lossTag = ({ loss }) => loss && { text: loss, look: "tag odd", about: "If its machine is lost, its data may be lost too" };
+const operationTag = ({ operation }) => operation && { text: operation.label, look: `tag ${["stuck", "failed"].includes(operation.state) ? "bad" : "odd"}` };
+// A database that the cluster is creating, restoring or deleting has not failed.
+const healthOf = (row) => (row.state === "incomplete" && row.operation?.state === "running" ? "starting" : row.state);
+const stateSpans = (row) => [{ ...stateSpan(healthOf(row)), text: row.state }, operationTag(row)];
 
 export const databaseTable = (caption, nothing) => liveTable(caption, [
   { title: "Database", phone: "first", spans: (row) => [{ ...linkTo("database", row.key, row.name), look: "name" }] },
-  { title: "State", phone: "state", spans: (row) => [stateSpan(row.state), alarmTag(row), lossTag(row)] },
+  { title: "State", phone: "state", spans: (row) => [...stateSpans(row), alarmTag(row), lossTag(row), row.operation?.activity && { text: row.operation.activity, look: "line faint" }] },
   { title: "Engine", phone: "second", text: (row) => row.engine },
   { title: "Size", number: true, text: (row) => row.size },
   { title: "Restorable", text: (row) => row.restorable },
@@ -24,8 +28,8 @@ export const databaseTable = (caption, nothing) => liveTable(caption, [
 
 export const databaseRows = (source, isPreview) => failingFirst(
   (source.data?.databases ?? []).filter((row) => row.is_preview === isPreview),
-  (row) => (row.alarms.length ? "failing" : row.state),
-).map((row) => ({ ...row, texts: [row.name, row.domain, row.engine, row.state, row.loss, ...row.apps] }));
+  (row) => (row.alarms.length || row.operation?.state === "stuck" ? "failing" : healthOf(row)),
+).map((row) => ({ ...row, texts: [row.name, row.domain, row.engine, row.state, row.operation?.label ?? "", row.loss, ...row.apps] }));
 
 export function databasesPage() {
   const [source, filter, actions] = [polled("view/databases"), filterBox("Filter databases"), actionBar()];
@@ -45,7 +49,8 @@ export function databasePage(key) {
   const source = polled(`view/databases/${encodePath(key)}`);
   const actions = actionBar((row) => row.actions.map((offer) => ({ ...offer, periods: offer.name === row.name ? row.periods : [] })));
   const summary = fieldList((row) => [
-    ["state", [stateSpan(row.state), lossTag(row), row.note && { text: row.note, look: "faint" }]],
+    ["state", [...stateSpans(row), lossTag(row), row.note && { text: row.note, look: "faint" }]],
+    ...(row.operation?.fields ?? []),
     ...row.alarms.map((each) => ["alarm", [{ text: each.what, look: "state failed" }, { text: each.fix, look: "line" }]]),
     ...row.members,
     ["engine", row.engine],
@@ -58,6 +63,7 @@ export function databasePage(key) {
     ["cell", row.cell && linkTo("cell", row.cell)],
     ["volume", row.volume && linkTo("volume", row.volume)],
     ["domain", row.domain],
+    ["revision", row.revision],
   ], "Server");
   const restorable = (row) => (row.periods.length ? row.periods.map((each) => ({ text: periodText(each), look: "line" })) : [row.restorable, row.restore_obstacle]);
   const recovery = fieldList((row) => [["restorable", restorable(row)], ...row.recovery], "Recovery");

@@ -14,7 +14,7 @@ export function field(description, value = "") {
   const id = `field-${++count}`;
   const common = { id, name, required: !isOptional && kind !== "lines" && "", "aria-describedby": `${id}-hint` };
   const typed = { ...common, autocomplete: "off", spellcheck: "false", autocapitalize: "off" };
-  const isLong = kind === "lines" || kind === "secret"; // an <input> replaces line breaks with spaces
+  const isLong = ["lines", "list", "secret"].includes(kind); // an <input> replaces line breaks with spaces
   let input = make("input", { ...typed, type: { number: "number", moment: "datetime-local" }[kind] ?? "text", min: kind === "number" && 0 });
   if (isLong) input = make("textarea", { ...typed, rows: 3, class: kind });
   if (kind === "choice") {

@@ -13,10 +13,16 @@ from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.sessions import DatabaseSession, session_of
 from diegod.models.databases.failovers import cause_text
 from diegod.models.databases.operations import operation_name
+from diegod.models.hints.printable import one_line
 from diegod.models.replication.directories import is_replicated
 from diegod.specs.databases.credentials import Binding
 from diegod.specs.databases.tool_bundle import plugin_tools_version
-from diegod.status.database_notes import failover_obstacle, finishing_command, plugin_tools_note
+from diegod.status.database_notes import (
+    cancel_hint,
+    failover_obstacle,
+    finishing_command,
+    plugin_tools_note,
+)
 from diegod.status.replicas import IsPresent
 from diegod.status.valkey_fault import transaction_alarms
 from diegod.status.volume_alarms import ready_replicas
@@ -89,6 +95,32 @@ class PrimaryChange:
     reason: str  # the same as a sentence
 
 
+class OperationState(StrEnum):
+    """The state of a database's operation."""
+
+    RUNNING = "running"
+    STUCK = "stuck"  # the cluster keeps trying, but makes no progress
+    WAITING = "waiting"  # for a user, who finishes it with `operation_command`
+    SUCCEEDED = "succeeded"
+    FAILED = "failed"
+
+
+@dataclass(frozen=True, kw_only=True)
+class OperationSummary:
+    """A change of a database that has several steps."""
+
+    #: create, update, convert, rotate, restore, recover, remove, delete, move or import
+    kind: str
+    state: OperationState
+    by: str  # who started it, such as user/ann
+    since: datetime | None
+    ended_at: datetime | None
+    step: str
+    progress: str  # of that step
+    problem: str  # why it is stuck, has failed, or waits for a user
+    cancel_command: str  # only for a stuck one
+
+
 @dataclass(frozen=True, kw_only=True)
 class DatabaseSummary:
     """A database's state. None means that a value is unknown, or does not exist."""
@@ -127,8 +159,8 @@ class DatabaseSummary:
     tools_version: int | None = None  # of diegod's programs in its container
     key_survives: bool | None = None  # its own repository's key has a copy outside its machines
     image_checked_at: datetime | None = None  # when its packages were last known to be the newest
-    operation: str = ""  # if unfinished: create, restore, convert, recover, remove or delete
-    operation_command: str = ""  # it finishes that operation, if its client was interrupted
+    operation: str = ""  # the kind of `current_operation`
+    operation_command: str = ""  # it finishes that operation, if that waits for a user
     settings: dict[str, str] = field(default_factory=dict, hash=False)  # of `db update --set`
     extensions: tuple[str, ...] = ()  # of `db update --extension`
     unrecorded_settings: tuple[str, ...] = ()  # changed in another way, so they would not last
@@ -145,6 +177,9 @@ class DatabaseSummary:
     missing_plugin: str = ""  # why this client cannot use its engine, with the fix
     #: The tables whose row-level policies do not apply to writable bindings. Only operators get it.
     unenforced_policy_tables: tuple[str, ...] | None = None
+    revision: int = 0  # for `expected_revision`. It changes with each operation and each option
+    current_operation: OperationSummary | None = None  # it runs, is stuck, or waits for a user
+    last_operation: OperationSummary | None = None  # the last one that has succeeded or failed
 
     def form(self) -> dict[str, Any]:
         """Return the output of `db show -o json`: every field, with times in RFC 3339."""
@@ -154,7 +189,7 @@ class DatabaseSummary:
 def _json_value(value: object) -> object:
     if isinstance(value, datetime):
         return f"{value:%Y-%m-%dT%H:%M:%S}Z"
-    if isinstance(value, DatabaseState):
+    if isinstance(value, StrEnum):
         return value.value
     return list(value) if isinstance(value, tuple) else value
 
@@ -212,6 +247,9 @@ def summary_of(
         settings=dict(sorted(record.settings.items())),
         extensions=tuple(record.extensions),
         failovers=tuple(map(_primary_change, record.failovers)),
+        revision=record.revision,
+        current_operation=_operation(record.operation, cancel_hint(record)),
+        last_operation=_operation(record.last_operation),
     )
     if REPOSITORY_KEY in database.secret.keys:
         is_in_store = database.cell_id in store_elsewhere and not database.has_members
@@ -229,6 +267,23 @@ def summary_of(
         why = f"a restore cannot read the repository in a replicated volume. Run {fix}"
         return replace(summary, restorable=(), restore_obstacle=why)
     return summary
+
+
+def _operation(operation: DatabaseOperation, cancel_command: str = "") -> OperationSummary | None:
+    states = {getattr(DatabaseOperation, each.name): each for each in OperationState}
+    if not (kind := operation_name(operation)):
+        return None
+    return OperationSummary(
+        kind=kind,
+        state=states.get(operation.state, OperationState.RUNNING),
+        by=operation.by,
+        since=_time(operation.since),
+        ended_at=_time(operation.ended_at),
+        step=one_line(operation.step),
+        progress=one_line(operation.progress),
+        problem=one_line(operation.problem),
+        cancel_command=cancel_command if operation.state == DatabaseOperation.STUCK else "",
+    )
 
 
 def _primary_change(each: DatabaseFailover) -> PrimaryChange:

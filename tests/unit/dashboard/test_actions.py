@@ -118,6 +118,7 @@ def test_the_equivalent_command_exists_and_quotes_its_values(key):
     values = {"instances": "2", "release": "3", "version": "4", "process": "web"}
     names = dict.fromkeys(("variable", "key", "database", "app", "old", "host", "engine"), "A")
     flags = {"memory": "", "replace": "--replace", "use": "", "moment": "2026-12-24T08:00:00Z"}
+    flags |= {"size": "9", "replicas": "3", "settings": "a=1\nb=", "extensions": "", "workload": ""}
     request = ActionRequest(key, "web", "shop", values | names | flags | {"value": typed})
     words = shlex.split(request.command("default", None))
     for is_joint, group in groupby(words, "&&".__eq__):

@@ -217,7 +217,8 @@ def test_the_json_form_is_stable():
         "failover_obstacle bbs_needs_cell_ids tools_version key_survives image_checked_at "
         "operation operation_command settings extensions unrecorded_settings connections "
         "connections_max transaction_id_age multixact_age sessions workloads read_only failovers "
-        "engine_title has_archive missing_plugin unenforced_policy_tables"
+        "engine_title has_archive missing_plugin unenforced_policy_tables revision "
+        "current_operation last_operation"
     )
     assert form["restorable"] == [{"start": "2027-01-14T08:00:00Z", "end": "2027-01-15T07:59:40Z"}]
     assert list(form["alarms"][0]) == ["kind", "what", "fix", "command"]
