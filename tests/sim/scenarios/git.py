@@ -15,7 +15,7 @@ from diegod.client.git import GitRepositories
 from diegod.models.errors import DomainError
 from diegod.models.git import branches
 from diegod.raftbbs.store.state import StateView
-from diegod.v1.container_pb2 import ExecReply
+from diegod.v1.container_pb2 import ExecEnd, ExecReply
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.git_pb2 import (
     ConnectGitRequest,
@@ -67,12 +67,14 @@ class Repository:
         await anext(requests)
         if posts := GitPolls.FromString((await anext(requests)).input).posts:
             yield ExecReply(number=1, output=self._post(posts).SerializeToString())
+            yield ExecReply(number=2, end=ExecEnd())
             return
         poll = GitPoll(branch="main", heads=self.heads)
         if self.ring.loop.time() < _FAULTS_END_S:
             poll = self.random.choice([*[poll] * 4, GitPoll(error="down"), GitPoll(branch="main")])
         await asyncio.sleep(self.random.expovariate(0.5))
         yield ExecReply(number=1, output=GitPolls(polls=[poll]).SerializeToString())
+        yield ExecReply(number=2, end=ExecEnd())
 
     def _post(self, posts):
         if self.ring.loop.time() < _FAULTS_END_S and self.random.random() < 0.2:
