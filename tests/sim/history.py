@@ -12,6 +12,7 @@ from typing import Any
 from diegod.internal.v1.command_pb2 import Batch, Command, Outcome
 from diegod.raftbbs.raft.api import Leadership
 from diegod.raftbbs.replica import AppliedEntry
+from diegod.raftbbs.store.state import StateView
 from diegod.v1.record_pb2 import Change, Task
 from tests.sim.rows import Row, Rows
 
@@ -44,6 +45,8 @@ class History:
     revision: int = 0
     rows: Rows = field(default_factory=Rows)
     judge: Judge | None = None
+    #: Checks the state after each new entry, for records that are not watched.
+    judge_state: Callable[[bytes, AppliedEntry, StateView], None] | None = None
     stamped: Callable[[float], None] = field(default=lambda at_s: None)
     durable: dict[str, int] = field(default_factory=dict)  # member -> applied and on disk
     _applying: dict[str, int] = field(default_factory=dict)

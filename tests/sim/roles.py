@@ -23,6 +23,7 @@ from diegod.contracts.backend import Owner
 from diegod.node.cell_parts.volumes import VolumesOfBbs
 from diegod.raftbbs import assembly
 from diegod.raftbbs.assembly import MemberParts, Outside, assemble
+from diegod.raftbbs.controllers.databases.work import EngineSupply
 from diegod.raftbbs.driver import LoopDriver
 from diegod.raftbbs.loops import until_one_fails
 from diegod.raftbbs.member import Member
@@ -193,6 +194,7 @@ class SimMember(SimRole):
         self.dies_after_commit = 0
         self.dies_soon = False  # crash in the next tick
         self.isolate_domains: bool | None = None
+        self.engines = EngineSupply()
         birth = StoreIdentity("sim-cluster", CLUSTER, name, f"store-{name}", tuple(ring.voters))
         birth_record.create(folder, birth, durable=False)
         with closing(Environment.open(folder, durable=False, map_size=MAP_SIZE)) as environment:
@@ -241,7 +243,7 @@ class SimMember(SimRole):
             timing=build.timing,
             limits=build.limits,
             parts=MemberParts(build.engine_class, self._replica, build.ticking_class),
-            options=ServiceOptions(isolate_domains=self.isolate_domains),
+            options=ServiceOptions(isolate_domains=self.isolate_domains, engines=self.engines),
         )
         self.log, self.tables, self.member = assembled.log, assembled.tables, assembled.member
         self.member.refuse = self._refused(self.member.refuse)
@@ -271,7 +273,10 @@ class SimMember(SimRole):
 
         def applied(transaction: WriteTransaction, index: int, payload: bytes) -> AppliedEntry:
             entry = apply_entry(transaction, index, payload)
+            is_new = index not in history.payloads
             history.applied(self.name, index, payload, entry)
+            if is_new and history.judge_state is not None:
+                history.judge_state(payload, entry, StateView(tables, transaction))
             state = StateView(tables, transaction).counters()
             history.hashed(self.name, index, state.state_hash)
             history.cluster_format = max(history.cluster_format, state.cluster_format)
@@ -450,6 +455,7 @@ class SimCell(SimRole):
             backend="fake",
             machine_id=f"boot-{len(self.hosts)}",
         )
+        self.describe(cell)
         ping = CellPingService(cell, self.machine)
         self.ring.network.listen(cell.address, process, ping.handlers())
         checks = {"command": make_command_check}
@@ -458,7 +464,7 @@ class SimCell(SimRole):
         self.agent = Agent(
             cell,
             bbs,
-            {self.backend_name: SimBackend(self.owner, self.host)},
+            {self.backend_name: self.backend()},
             AgentHost(
                 owner=self.owner,
                 checks=checks,
@@ -483,6 +489,12 @@ class SimCell(SimRole):
             process.main(refills.keep())
         if self.joins_network:
             self.ring.cluster_network.start(self, process, bbs)
+
+    def describe(self, cell: Cell) -> None:
+        """A subclass changes the cell's row here."""
+
+    def backend(self) -> SimBackend:
+        return SimBackend(self.owner, self.host)
 
     def extend_agent(
         self, process: Process, volumes: CellVolumes | None, records: VolumesOfBbs

@@ -198,6 +198,7 @@ def max_unavailable(lrp: DesiredLrp) -> int:
         update.order == UpdatePolicy.STOP_FIRST
         or update.strategy == UpdatePolicy.RECREATE
         or lrp.mode == LrpDefinition.GLOBAL
+        or any(each.written for each in lrp.needs.volumes)  # a directory has one writer
     )
     return max(update.max_unavailable, 1 if stops_first else 0)
 

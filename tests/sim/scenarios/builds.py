@@ -66,7 +66,8 @@ class SimBuilds:
         self.outputs.add(work.handle)
 
     def directories(self, work: ContainerWork) -> Mapping[str, VolumeDirectory]:
-        return {"/out": VolumeDirectory(Path("/outputs", work.handle), False, "")}
+        path = work.definition.output_image.directory
+        return {path: VolumeDirectory(Path("/outputs", work.handle), False, "")}
 
     async def store_image(self, handle: str) -> StoredOutputImage:
         packing = self.packing

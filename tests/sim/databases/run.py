@@ -1,0 +1,203 @@
+"""Users run all operations of databases concurrently, while clients, leaders and cells are lost.
+
+`checks` has the invariants that must always hold. After the faults, each operation must end or be
+reported as stuck. An operator then follows the advice of each report, and `final_checks` checks the
+result.
+"""
+
+import asyncio
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager
+from unittest.mock import patch
+
+from diegod.deploy.databases import app_roles
+from diegod.models.databases.operations import is_active, operation_name
+from diegod.node.member_parts.database_engines import INSTALLED_ENGINES
+from diegod.raftbbs.core.databases import lookup
+from diegod.raftbbs.store.state import StateView
+from diegod.specs.databases import tool_bundle
+from diegod.v1.database_pb2 import Database, DatabaseOperation
+from diegod.world.ids import SeededIds
+from tests.sim import ring as whole_cluster
+from tests.sim.databases.cell import DatabaseCell
+from tests.sim.databases.checks import DatabaseChecks
+from tests.sim.databases.final_checks import final_problems
+from tests.sim.databases.servers import BROKEN, Servers
+from tests.sim.databases.users import VALKEY, WORKLOADS, User, Users
+from tests.sim.nemesis import Nemesis, Weather
+from tests.sim.ring import Ring
+from tests.sim.simulation import Report
+
+#: Events that must occur at least once in each block of seeds.
+COUNTS = (
+    *("create", "update", "convert", "rotate", "restore", "recover", "remove", "delete", "move"),
+    *("bind", "lrp update", "lrp stop", "passwords replaced", "rejected requests"),
+    *("client lost", "leader crash", "member paused", "machine lost", "failed operations"),
+)
+_WEATHER = Weather(
+    {
+        **dict.fromkeys(("delay", "reset", "isolate", "crash after commit", "cut cell"), 1),
+        **dict.fromkeys(("crash leader", "pause member", "lose machine"), 2),
+        "crash agent": 1,
+    },
+    pause_s=(4.0, 14.0),
+)
+_CELLS, _USERS = 4, 5
+_FAULTS_S = 150.0
+#: The longest wait of a step is three minutes, for the protection of members.
+_ENDS_WITHIN_S = 300.0
+_REPAIRS_MAX = 12
+_Operation = DatabaseOperation
+
+
+class _DatabaseNemesis(Nemesis):
+    def __init__(self, ring: Ring) -> None:
+        super().__init__(ring)
+        self._strikes |= {
+            "cut cell": self._cut_cell,
+            "crash agent": lambda: self._crash(self._chance.choice(ring.cells), "agent crash"),
+            "lose machine": self._lose_machine,
+        }
+
+    def _cut_cell(self) -> None:
+        cell, members = self._chance.choice(self._ring.cells), self._ring.members
+        self._cut_both_ways("partition, cells cut off", [cell.name], [x.name for x in members])
+
+    def _lose_machine(self) -> None:
+        """One machine at a time is lost. It returns later, and sometimes without its volumes."""
+        cell = self._chance.choice(self._ring.cells)
+        if all(each.is_up for each in self._ring.cells):
+            self._count("machine lost", took_place=True)
+            cell.lose_machine()
+            if self._chance.random() < 0.3:
+                self._count("disk lost", took_place=True)
+                shutil.rmtree(cell.volumes_directory, ignore_errors=True)
+            self._ring.revive_later(cell, self._chance.choice((3.0, 30.0, 90.0)))
+
+
+class DatabaseStory:
+    def __init__(self, ring: Ring) -> None:
+        self.ring, self.servers = ring, Servers(ring)
+        self.checks = DatabaseChecks(ring, self.servers)
+        self.users = Users(ring, self.checks)
+        directory = ring.members[0].folder.parent
+        ring.cells = [DatabaseCell(self.servers, f"cell-{x}", directory) for x in range(_CELLS)]
+        ring.roles = [*ring.members, ring.brains[0], *ring.cells]
+        ring.faults_end_s = 0.0
+        for member in ring.members:
+            member.engines = INSTALLED_ENGINES._replace(certificate=lambda hosts: b"certificate")
+
+    async def begin(self) -> None:
+        """Create two databases, and bind the workloads."""
+        ring, run = self.ring, self.users.run
+        for role in ring.roles:
+            role.start()
+        await ring.until(lambda: len(ring.history.rows.cells) == _CELLS, 20.0, 0.1)
+        deployments = (run(User.deploy, each) for each in WORKLOADS)
+        done = await asyncio.gather(
+            run(User.create, "shop"), run(User.create, VALKEY), *deployments
+        )
+        done += await asyncio.gather(*(run(User.bind, x, y[0]) for x, y in WORKLOADS.items()))
+        if not all(done):
+            ring.complain("a command has failed without a fault")
+
+    async def tell(self) -> float:
+        ring = self.ring
+        await self.begin()
+        end_s = ring.faults_end_s = ring.loop.time() + _FAULTS_S
+        users = (self.users.work_until(end_s) for _ in range(_USERS))
+        await asyncio.gather(_DatabaseNemesis(ring).strike_until(end_s, _WEATHER), *users)
+        self._heal()
+        await self.finish()
+        return ring.loop.time() - end_s
+
+    def _heal(self) -> None:
+        self.ring.note("heal")
+        self.ring.round += 1
+        self.ring.network.heal()
+        for member in self.ring.members:
+            member.dies_after_commit = 0
+        for role in self.ring.roles:
+            if role.is_paused:
+                role.process.resume()
+            role.start()
+
+    async def finish(self) -> None:
+        """Repair each database as its status advises, and check the result."""
+        ring = self.ring
+        for _ in range(_REPAIRS_MAX):
+            if not await ring.until(lambda: not self._running(), _ENDS_WITHIN_S, 0.5):
+                ring.complain(f"these neither end nor are stuck: {self._running()}")
+                return
+            await ring.until(lambda: self._repairs() or not self._problems(), 60.0, 2.0)
+            if not (repairs := self._repairs()):
+                break
+            await asyncio.gather(*(self.users.run(*each) for each in repairs))
+            await asyncio.sleep(3.0)
+        for problem in [*self._problems(), *ring.network.complaints]:
+            ring.complain(problem)
+        for user in (each for each in self.users.finished if each.is_rejected):
+            ring.counts["rejected requests"] += 1
+            if f"user/{user.name}" in self.checks.writers:
+                ring.complain(f"the rejected request of {user.name} has changed the cluster")
+
+    def _running(self) -> list[str]:
+        operations = ((name, each.operation) for name, each in self.checks.records.items())
+        running = ((name, x) for name, x in operations if x.state == _Operation.RUNNING)
+        return [f"{operation_name(x)} of {name} ({x.step}: {x.progress})" for name, x in running]
+
+    @contextmanager
+    def _state(self) -> Iterator[StateView]:
+        members = (each for each in self.ring.members if each.member)
+        state = max(members, key=lambda each: each.member.counters().revision).state()
+        with state.transaction:
+            yield state
+
+    def _problems(self) -> list[str]:
+        with self._state() as state:
+            return [*final_problems(state, self.checks, self.servers)]
+
+    def _repairs(self) -> list[tuple]:
+        return [*filter(None, map(self._repair, self.checks.records.values()))]
+
+    def _repair(self, record: Database) -> tuple | None:
+        """Return the next command that a database needs."""
+        name, operation, lrp = record.name, record.operation, self.checks.lrps.get(record.name)
+        with self._state() as state:
+            folders = lookup.parts_of(state, record).volume
+        if lrp and lrp.stopped:
+            return User.start, name
+        if lrp and BROKEN in lrp.definition.environment_variables:
+            return User.edit, name
+        if folders and any(x.lost and not x.HasField("refill") for x in folders.folders):
+            return User.recover, name
+        if is_active(operation):
+            return None
+        match operation.kind:
+            case _Operation.MOVE:
+                return User.move, operation.source, operation.target
+            case _Operation.RESTORE:
+                return User.delete, name
+            case _Operation.NONE if lrp and name in self.checks.with_failed_rotation:
+                self.checks.with_failed_rotation.remove(name)
+                return User.rotate, name
+            case _Operation.NONE:
+                return None
+        return getattr(User, operation_name(operation)), name
+
+
+@contextmanager
+def deterministic_clients(seed: int | str) -> Iterator[None]:
+    """The real tools would also make each definition large, and the simulation slow."""
+    passwords = SeededIds(f"{seed} passwords")
+    with (
+        patch.object(tool_bundle, "_tools", str),
+        patch.object(app_roles, "new_password", passwords.new_id),
+    ):
+        yield
+
+
+def simulate(seed: int | str, *, verbose: bool = False) -> Report:
+    with deterministic_clients(seed):
+        return whole_cluster.simulate(seed, verbose=verbose, tell=lambda x: DatabaseStory(x).tell())
