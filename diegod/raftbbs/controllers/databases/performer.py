@@ -141,7 +141,10 @@ class Performer:
             self._require_own_domain(action)
             noun = operation_noun(self._stored.operation)
             action.request.cause = f"the {noun} of database {self._stored.name}"
-        return await send(self._around.api, action, self._caller())
+        reply = await send(self._around.api, action, self._caller())
+        if action.method.leader_only:  # a new task is acknowledged before the store shows it
+            await self._around.handle.read(stale=False)
+        return reply
 
     def _caller(self) -> StepCaller:
         stored, operation = self._stored, self._stored.operation
