@@ -12,13 +12,17 @@ import pytest
 
 from diegod.client import Client
 from diegod.client.tasks import task_definition
+from diegod.engines.postgres import POSTGRES
 from diegod.models.cluster.oldest_release import OLDEST_FORMAT
+from diegod.models.databases.names import binding_secret, secret_name, volume_name
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.environment import STORE_DIRECTORY
 from diegod.raftbbs.store.quarantine import MARK_FILE
 from diegod.raftbbs.store.state import COMPARED_EVERY
+from diegod.rpc.methods.resources import DatabaseApi
 from diegod.v1.app_pb2 import Release
+from diegod.v1.database_pb2 import DatabaseOperation, RemoveDatabaseRequest, UpdateDatabaseRequest
 from diegod.v1.definition_pb2 import (
     DomainQuota,
     LrpDefinition,
@@ -76,6 +80,7 @@ async def _use(mixed, name):
         for cell_id in ("cell-old", "cell-new"):
             await _run_workloads(admin, f"{name}-{cell_id}", cell_id)
         await _deploy_app(admin, f"{name}-site")
+        await _write_database_parts(admin, name)
 
 
 async def _use_routes(shop, blog, name):
@@ -125,6 +130,38 @@ async def _deploy_app(client, name):
     await client.apps.remove(name)
 
 
+async def _write_database_parts(client, name):
+    """Send what a client of 0.6 sends for a creation, a change and an interrupted deletion."""
+    volume, cluster = volume_name("default", name), client.connection.cluster
+
+    async def update(**fields):
+        request = UpdateDatabaseRequest(name=name, **fields)
+        await DatabaseApi.UPDATE.call(cluster, request, 30.0)
+
+    await client.secrets.set(secret_name(name), {POSTGRES.data_format: b"1"})
+    await update(memory_mb=200, size_mb=1, configuration={"settings": {"work_mem": "9MB"}})
+    await update(operation={"kind": "RESTORE", "source": "other", "moment": {}, "memory_mb": 300})
+    await client.volumes.create(volume, 2)
+    await client.secrets.set(binding_secret(name, "site"), {"url": b"url"})
+    await update(operation={"kind": "DELETE"})
+    await client.volumes.remove(volume)
+
+
+async def _start_operation(mixed):
+    async with mixed.site.client(mixed.site.nodes[NEW[0]].address, timeout_s=30.0) as admin:
+        return await admin.databases.start(RemoveDatabaseRequest(name="first", delete_data=True))
+
+
+async def _finish_one_deletion(mixed):
+    """The others wait for a user."""
+    started = await _start_operation(mixed)
+    async with mixed.site.client(timeout_s=30.0) as admin:
+        *_, last = [each async for each in admin.databases.watch("first", started.id)]
+        assert last.state == DatabaseOperation.SUCCEEDED
+        left = [(x.name, x.operation.kind, x.operation.state) for x in await admin.databases.list()]
+    assert left == [(x, last.DELETE, last.WAITING) for x in ("second", "third")]
+
+
 async def _desire_field_of_format_8(mixed):
     lrp = _service("quiet", "default", "quiet.test")
     lrp.container.discard_output = True
@@ -171,7 +208,15 @@ async def test_an_upgrade_from_the_previous_release_quarantines_no_member(mixed)
         await _use(mixed, name)
         with pytest.raises(DomainError, match="need cluster format 8"):
             await _desire_field_of_format_8(mixed)
+    await _lead(mixed, NEW[0])
+    with pytest.raises(DomainError, match="diegod upgrade run"):
+        await _start_operation(mixed)
+
+    # The previous release opens a store that has the table of operations, and stays in step.
+    mixed.upgrade(NEW[1], mixed.release)
+    await _lead(mixed, OLD)
     await _compare_states(mixed)
+    del mixed.processes.releases[NEW[1]]
 
     # The old leader has compacted its log by now, so it sends a snapshot to a joining member.
     mixed.processes.kill(NEW[1])
@@ -184,4 +229,5 @@ async def test_an_upgrade_from_the_previous_release_quarantines_no_member(mixed)
     mixed.upgrade(OLD)
     await mixed.await_format(CLUSTER_FORMAT, *MEMBERS)
     await _use(mixed, "third")  # with the old brain and the old cell
+    await _finish_one_deletion(mixed)
     await _compare_states(mixed)

@@ -16,7 +16,6 @@ from diegod.v1.database_pb2 import (
     AwaitDatabaseRequest,
     ChangeDatabaseRequest,
     CreateDatabaseRequest,
-    GetDatabaseRequest,
     UpdateDatabaseRequest,
 )
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -35,7 +34,7 @@ UNCHECKED = frozenset(
         "App": "List",
         "Cell": "Get List",
         "Cluster": "GetBbsStatus GetNetwork GetStatus GetVersion",
-        "Database": "List",
+        "Database": "Get List",
         "Domain": "List",
         "Event": "Watch",
         "Git": "GetJob Report Review",
@@ -119,8 +118,6 @@ def check_request(limits: AppLimits, method_name: str, request: Any) -> None:
             require(not request.HasField("repository"), "give a database a repository")
             is_plain = request.definition.replicas <= 1 and not request.definition.cell_id
             require(is_plain, "choose the cells of a database")
-        case GetDatabaseRequest():
-            pass  # its domain's list has the same record
         case AwaitDatabaseRequest():
             require(f"lrp/{request.name}" in limits.scope.branch.owned, "watch another database")
         case _:

@@ -3,6 +3,7 @@
 import pytest
 
 from diegod.models.errors import DomainError, Reason
+from diegod.raftbbs.controllers import commands
 from diegod.raftbbs.controllers.git import polling
 from diegod.v1.container_pb2 import ExecReply
 from diegod.v1.git_pb2 import GitPoll, GitPolls
@@ -22,7 +23,7 @@ async def test_a_broken_stream_fails_a_poll_only_before_its_exit(shop, monkeypat
 
     polls = polling.GitPolling(shop.connections, BreakingDialer(), shop.clock, RandomIds())
     monkeypatch.setattr(polls, "_instance", lambda _: "poller")
-    monkeypatch.setattr(polling, "locate_container", lambda *_: Cell())
+    monkeypatch.setattr(commands, "locate_container", lambda *_: Cell())
     await polls.poll([shop.connection])
     status = polls.status(shop.connection)
     assert (status.is_readable, bool(status.error)) == (has_exited, not has_exited)
