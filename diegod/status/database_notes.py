@@ -120,13 +120,12 @@ def _unfinished(database: Database, now: float) -> Alarm | None:
     )
     what += f", and which waits for a user: {operation.problem}" if operation.problem else ""
     fix = "finish it" if operation.problem else "if that command was interrupted, finish it"
+    has_data = database.has_server or database.tools_version  # that is cleared with the volume
     if operation.kind == _Operation.RESTORE:
         fix += f", or discard it with `{database_command(database, 'db rm', '--delete-data')}`"
     elif operation.kind == _Operation.CONVERT and database.replicas == 1:
         fix += f", or cancel it with `{database_command(database, 'db update', '--replicas=1')}`"
-    elif (
-        operation.kind in (*REMOVALS, _Operation.UPDATE, _Operation.IMPORT) and database.has_server
-    ):
+    elif operation.kind in (*REMOVALS, _Operation.UPDATE, _Operation.IMPORT) and has_data:
         fix += f", or cancel it with `{database_command(database, 'db create')}`"
     return _warning(database, UNFINISHED, what, fix, finishing_command(database))
 
