@@ -1,6 +1,5 @@
 """A cluster of release 0.5 with a database in each state, and a client of each release."""
 
-import json
 import shutil
 import time
 from dataclasses import replace
@@ -8,6 +7,7 @@ from dataclasses import replace
 from diegod.deploy.git.runner_source import requirements
 from tests.cluster.waiting import until
 from tests.packages import members
+from tests.packages.command_line import CommandLine
 from tests.packages.services import app_sources
 from tests.packages.test_git import add_deploy_key, start_forge
 from tests.push.packages import add_pypi
@@ -25,8 +25,17 @@ from tests.stress.postgres.database import (
 
 REPLICATED, SINGLE, VALKEY, BOUND = NAME, "orders", "jobs", "visits-db"
 REMOVED, INCOMPLETE = "retired", "partial"
+#: Release 0.6 creates these two, and its client is killed while it deletes them.
+ABANDONED, HALF_DELETED = "ledger", "scratch"
 APP, APP_HOST = "shop", "shop.example.com"
 USER_FILE, USER_TEXT = "/etc/words.txt", "the user's words\n"
+_KILLED_DELETION = """
+import os, signal
+from diegod.cli import main
+from diegod.deploy.databases import removal
+removal.{function} = lambda *_: os.kill(os.getpid(), signal.SIGKILL)
+main()
+"""
 
 
 class ValkeyConnection(Connection):
@@ -44,36 +53,12 @@ class ValkeyConnection(Connection):
             raise SqlError(reply)
 
 
-class CommandLine:
-    """The CLI on a machine outside the cluster."""
-
-    def __init__(self, host):
-        self.host = host
-
-    def run(self, arguments, **options):
-        return self.shell(f"diegod {arguments}", **options)
-
-    def shell(self, line, **options):
-        started_at = time.monotonic()
-        done = self.host.run(line, timeout_s=1200, **options)
-        if (duration_s := time.monotonic() - started_at) > 10:
-            print(f"{duration_s:.0f} s: {self.host.name} $ {line.splitlines()[0][:100]}")
-        return done
-
-    def records(self, arguments):
-        return [*map(json.loads, self.run(f"{arguments} -o json").stdout.splitlines())]
-
-    def record(self, arguments):
-        return json.loads(self.run(f"{arguments} -o json").stdout)
-
-    def kill_when(self, arguments, condition):
-        """Run a command, and send it SIGKILL when a shell condition holds. `log` has its output."""
-        done = self.shell(
-            f": >log; diegod {arguments} >>log 2>&1 & client=$!;"
-            f"until {condition}; do kill -0 $client || break; sleep 0.05; done;"
-            "kill -KILL $client || :; wait $client || status=$?; cat log; exit $status",
-            check=False,
-        )
+class DatabaseClient(CommandLine):
+    def interrupt_deletion(self, name, before):
+        """Kill `db rm --delete-data` of 0.6 when it calls this function. Polling would be late."""
+        program = _KILLED_DELETION.format(function=before)
+        line = f"/opt/diegod/bin/python3 - db rm {name} --delete-data || exit $?"
+        done = self.shell(line, input=program, check=False)
         assert done.returncode == 128 + 9, done.stdout + done.stderr
 
     def databases(self, domain="default"):
@@ -106,12 +91,12 @@ class DatabaseSite:
         add_pypi(*requirements([]))
         cluster = DatabaseCluster(site, databases=(), disk_mb=10_000)
         self.replicated = ReplicatedDatabase(cluster, stack, builds_apps=True)
-        self.old = CommandLine(cluster.operator)
+        self.old = DatabaseClient(cluster.operator)
         self.forge = start_forge(site, cluster.operator)
         members.join(site.hosts["m1"], site.hosts["m2"], "router")
         self.old.run("config set cell.router true")
         site.layers = new_layers
-        self.new = CommandLine(site.boot("laptop", 8))
+        self.new = DatabaseClient(site.boot("laptop", 8))
         home = self.new.host.path("/root")
         shutil.copytree(cluster.operator.path("/root"), home, dirs_exist_ok=True)
         self.writers = {REPLICATED: self.replicated.clients}
@@ -148,14 +133,25 @@ class DatabaseSite:
 
     def start_writers(self):
         self.replicated.start_clients()
-        self.old.sql(SINGLE, POSTGRES.schema.partition(";")[2])
-        self._start_writer(SINGLE, 7002, PsqlConnection, self.replicated.client_flags(SINGLE), PSQL)
+        self._start_sql_writer(SINGLE, 7002)
         server = self.old.record(f"lrp show {VALKEY}")["desired_lrp"]["definition"]
         image = server["rootfs"].removeprefix("docker://")
         flags = f"--image {image} --secret db_{VALKEY}/role.diegod=REDISCLI_AUTH"
         command = f"valkey-cli -h {VALKEY} --user diegod"
         self._start_writer(VALKEY, 7003, ValkeyConnection, flags, command)
         self.wait_for_writes()
+
+    def abandon_deletions(self):
+        """The client and the cluster must have 0.6. One server keeps running, with a writer."""
+        for name in (ABANDONED, HALF_DELETED):
+            self.old.run(f"db create {name} -m 144 --cell m1")
+        self._start_sql_writer(ABANDONED, 7004)
+        self.old.interrupt_deletion(ABANDONED, before="remove_credentials")
+        self.old.interrupt_deletion(HALF_DELETED, before="delete_volume")
+
+    def _start_sql_writer(self, name, port):
+        self.old.sql(name, POSTGRES.schema.partition(";")[2])
+        self._start_writer(name, port, PsqlConnection, self.replicated.client_flags(name), PSQL)
 
     def _start_writer(self, name, port, connection, flags, command):
         self.old.run(f"lrp run {name}-client {flags} {relay_flags(port, command)}")

@@ -6,12 +6,15 @@ Afterwards, `db.old` is the client of 0.6. The upgrade installs the package, so
 
 import re
 import shutil
+import time
 from contextlib import ExitStack
 from typing import NamedTuple
 
 import pytest
 
 from diegod import __version__
+from diegod.database_tools.layout import VALKEY_DIRECTORY
+from diegod.models.databases.names import volume_name
 from diegod.models.definitions.features import DATABASE_MEMBER_TAG
 from diegod.models.git.branches import preview_name
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
@@ -19,8 +22,10 @@ from diegod.specs.databases.tool_bundle import TOOLS_VERSION
 from tests.cluster.waiting import until
 from tests.packages import members
 from tests.packages.databases_of_0_5 import (
+    ABANDONED,
     APP,
     BOUND,
+    HALF_DELETED,
     INCOMPLETE,
     REMOVED,
     REPLICATED,
@@ -28,7 +33,7 @@ from tests.packages.databases_of_0_5 import (
     USER_FILE,
     USER_TEXT,
     VALKEY,
-    CommandLine,
+    DatabaseClient,
     DatabaseSite,
     time_text,
 )
@@ -45,7 +50,8 @@ pytestmark = [pytest.mark.root, pytest.mark.cluster]
 OLD_VERSION, OLD_TOOLS_VERSION = "0.6.0.dev0", 5
 FIRST_TOOLS_VERSION = 1
 UNFINISHED, OUTDATED = "database_unfinished", "database_outdated"
-SERVERS = (VALKEY, SINGLE, BOUND, REPLICATED)
+SERVERS_OF_0_5 = (VALKEY, SINGLE, BOUND, REPLICATED)
+SERVERS = (*SERVERS_OF_0_5, ABANDONED)
 #: The engine, state, memory and unfinished operation of each database that 0.5 has left.
 DATABASES = {
     VALKEY: ("valkey", "running", 100, ""),
@@ -54,6 +60,10 @@ DATABASES = {
     REPLICATED: ("postgres", "running", 400, ""),
     REMOVED: ("postgres", "removed", 160, ""),
     INCOMPLETE: ("postgres", "incomplete", None, "restore"),
+}
+DELETIONS = {
+    ABANDONED: ("postgres", "running", 144, "delete"),
+    HALF_DELETED: ("postgres", "removed", 144, "delete"),
 }
 
 
@@ -85,13 +95,16 @@ def before(db, package, tmp_path_factory):
     db.old.run("bbs snapshot save /mnt/shared/prod.backup")
     db.site.hosts["m1"].run("cp /etc/diegod/keys/first.key /mnt/shared")
     assert (db.visit(), runner_version(db)) == (1, "0.5.0.dev0")
-    earlier = BeforeUpgrade(moment, containers(db.old))
+    earlier = BeforeUpgrade(moment, containers(db.old, SERVERS_OF_0_5))
 
     previous = package_of(PREVIOUS_RELEASE, tmp_path_factory.mktemp("previous"))
     shutil.copy(previous, db.old.host.path("/root/previous.deb"))
     db.old.shell("apt-get install -y ./previous.deb")
     db.old.run("upgrade run previous.deb --stable-for 5s")
     members.wait_until_healthy(db.old.host)
+    db.abandon_deletions()
+    earlier.containers.update(containers(db.old, [ABANDONED]))
+    db.wait_for_writes()
     shutil.copy(package, db.new.host.path("/root"))
     print(db.new.run("upgrade run diegod_*.deb --stable-for 5s").stderr)
     wait_for_format(db.new)
@@ -101,9 +114,9 @@ def before(db, package, tmp_path_factory):
     return earlier
 
 
-def containers(client):
+def containers(client, names=SERVERS):
     """Return each instance's guid, which changes with its container."""
-    listed = {name: client.record(f"lrp show {name}")["instances"] for name in SERVERS}
+    listed = {name: client.record(f"lrp show {name}")["instances"] for name in names}
     return {name: [x["instance_guid"] for x in instances] for name, instances in listed.items()}
 
 
@@ -135,6 +148,17 @@ def wait_until_resolved(client, kind, name):
     until(f"{name} has no {kind}", lambda: f"default/{name}" not in client.warnings(kind), 60)
 
 
+def cancel(client, name):
+    """Run the command that the warning of an unfinished operation advises for that."""
+    client.shell(re.search("cancel it with `(.*?)`", warning(client, UNFINISHED, name)["fix"])[1])
+    wait_until_resolved(client, UNFINISHED, name)
+
+
+def has_volume(client, name):
+    shown = client.run(f"volume show {volume_name('default', name)} -o json", check=False)
+    return not shown.returncode and "removing" not in shown.stdout
+
+
 def lost_writes(db, name):
     writes, rows = db.writers[name].writes, db.new.ids(name)
     assert rows <= db.writers[name].sent
@@ -150,31 +174,50 @@ def test_the_upgrade_loses_no_write_and_restarts_no_server(db, before):
         print(f"{name}: {len(writer.writes)} writes, {writer.failures}, paused {pause_s:.1f} s")
         assert lost_writes(db, name) == []
     assert db.replicated.violations() == []
-    assert [len(before.containers[name]) for name in SERVERS] == [1, 1, 1, 3]
+    assert [len(before.containers[name]) for name in SERVERS] == [1, 1, 1, 3, 1]
     assert containers(db.new) == before.containers
-    for name in (SINGLE, REPLICATED):  # a session has its server's address and start time
+    for name in (
+        SINGLE,
+        REPLICATED,
+        ABANDONED,
+    ):  # a session has its server's address and start time
         assert len({each.writer for each in db.writers[name].writes}) == 1
     assert (db.visit(), runner_version(db)) == (2, __version__)
 
 
 def test_each_database_is_listed_with_its_state(db):
     until("all servers report", lambda: "unknown" not in str(described(db.new)), 90)
-    assert described(db.new) == DATABASES
+    assert described(db.new) == DATABASES | DELETIONS
     assert db.new.databases()[BOUND]["apps"] == [APP]
-    assert db.old.databases().keys() == DATABASES.keys()
+    assert db.old.databases().keys() == {*DATABASES, *DELETIONS}
 
 
-def test_both_clients_warn_of_the_unfinished_restore_and_the_outdated_tools(db):
-    warnings = [warning(db.new, UNFINISHED, INCOMPLETE)]
+def test_both_clients_warn_of_the_unfinished_operations_and_the_outdated_tools(db):
+    warnings = [warning(db.new, UNFINISHED, name) for name in (INCOMPLETE, *DELETIONS)]
     for name in SERVERS:
         warnings.append(warning(db.new, OUTDATED, name))
         assert warnings[-1]["command"] == f"diegod db update {name} -d default"
-    assert db.new.warnings(UNFINISHED).keys() == {f"default/{INCOMPLETE}"}
+    assert db.new.warnings(UNFINISHED).keys() == {f"default/{x}" for x in (INCOMPLETE, *DELETIONS)}
     for client in (db.new, db.old):
         print(printed := client.run("status --check").stdout)
         for each in warnings:
             assert each["what"].partition(",")[0] in printed  # an age can follow
             assert each["command"] in printed
+
+
+def test_a_deletion_of_0_6_waits_until_a_user_finishes_or_cancels_it(db, before):
+    new, first = db.new, members.leader(db.new.host)
+    new.run(f"bbs transfer {next(each for each in MACHINES if each != first)}")
+    time.sleep(5)  # a leader reviews the operations every second
+    assert described(new).items() >= DELETIONS.items()
+    assert all(has_volume(new, name) for name in DELETIONS)
+
+    cancel(new, ABANDONED)
+    assert containers(new) == before.containers
+    assert lost_writes(db, ABANDONED) == []
+    new.shell(warning(new, UNFINISHED, HALF_DELETED)["command"])
+    assert HALF_DELETED not in new.databases()
+    assert not has_volume(new, HALF_DELETED)
 
 
 def test_the_original_command_finishes_the_restore(db, before):
@@ -202,6 +245,16 @@ def test_the_removed_database_starts_with_its_memory_and_data(db):
     assert described(db.new)[REMOVED] == ("postgres", "running", 160, "")
     assert db.new.sql(REMOVED, "table retained") == "the last row"
     db.new.run(f"db rm {REMOVED} --delete-data")
+
+
+def test_no_operation_but_an_update_changes_the_tools(db, before):
+    """The servers have also been the sources of restores."""
+    for command in (f"create {VALKEY}", f"create {REPLICATED}", f"recover {REPLICATED}"):
+        db.new.run(f"db {command}")
+    db.new.run(f"db rotate {ABANDONED}")
+    tools = {name: db.new.databases()[name]["tools_version"] for name in SERVERS}
+    assert tools == dict.fromkeys(SERVERS, FIRST_TOOLS_VERSION) | {ABANDONED: OLD_TOOLS_VERSION}
+    assert containers(db.new) == before.containers
 
 
 def test_the_client_of_0_6_creates_binds_restores_and_removes_a_database(db):
@@ -284,11 +337,11 @@ def test_the_client_of_0_6_retains_the_newer_tools(db):
     assert db.visit() == 3
 
 
-def test_an_interrupted_conversion_is_finished_with_the_users_file(db):
+def test_an_interrupted_conversion_of_0_6_is_finished_with_the_users_file(db):
     new = db.new
     assert new.databases()[SINGLE]["tools_version"] == FIRST_TOOLS_VERSION
     is_member = f"diegod lrp show {SINGLE} -o json | grep -qF '\"{DATABASE_MEMBER_TAG}\"'"
-    new.kill_when(f"db update {SINGLE} --replicas 3 {REPOSITORY}", is_member)
+    db.old.kill_when(f"db update {SINGLE} --replicas 3 {REPOSITORY}", is_member)
     assert new.record(f"lrp show {SINGLE}")["desired_lrp"]["instances"] == 1
 
     found = warning(new, UNFINISHED, SINGLE)
@@ -307,17 +360,58 @@ def test_an_interrupted_conversion_is_finished_with_the_users_file(db):
 
 def test_the_remaining_servers_get_the_new_tools_and_retain_their_writes(db):
     for name in (VALKEY, REPLICATED):
-        db.new.shell(warning(db.new, OUTDATED, name)["command"])
+        printed = db.new.shell(warning(db.new, OUTDATED, name)["command"]).stderr
+        assert (f"Saving the current data of {name}" in printed) == (name == VALKEY)
         wait_until_resolved(db.new, OUTDATED, name)
         assert lost_writes(db, name) == []
-    assert db.new.warnings(OUTDATED) == db.new.warnings(UNFINISHED) == {}
+    db.new.run(f"exec {VALKEY} -- test -d {VALKEY_DIRECTORY}-0.5")
+    assert db.new.warnings(OUTDATED).keys() == {f"default/{ABANDONED}"}
+    assert db.new.warnings(UNFINISHED) == {}
     members.wait_until_healthy(db.new.host)
+
+
+def test_the_client_of_0_6_works_during_operations_which_a_backup_then_has(db):
+    """A workload that mounts the volume holds up the deletion. A build delays the update."""
+    new, old, volume = db.new, db.old, volume_name("default", VALKEY)
+    image = db.replicated.client_flags().split()[1]
+    new.run(f"lrp run holder --image {image} -m 32 -v {volume}:/held:ro -- sleep 9999")
+    assert "is stuck" in new.run(f"db rm {VALKEY} --delete-data", check=False).stderr
+    new.kill_when(f"db update {ABANDONED}", "grep -q Building log")
+    new.run("bbs snapshot save /mnt/shared/running.backup")
+
+    rejected = old.run(f"db rm {ABANDONED} --delete-data", check=False)
+    assert (rejected.returncode, "has not finished" in rejected.stderr) == (4, True), rejected
+    assert old.databases().keys() == new.databases().keys()
+    assert old.record(f"db show {ABANDONED}")["state"] == "running"
+    assert old.sql(ABANDONED, "select 1") == "1"
+    assert "has a stuck deletion" in old.run("status", check=False).stdout
+
+
+def test_the_operations_of_a_restored_backup_wait_for_a_user(db):
+    new = db.new
+    for name in MACHINES:
+        db.site.hosts[name].run("systemctl stop diegod-control")
+    db.site.hosts["m1"].run("cp /mnt/shared/running.backup prod.backup")
+    follow(db.site, BACKUP_PAGE, "## Restore a backup")
+    members.wait_for_leader(new.host, "m1")
+    for name in (VALKEY, ABANDONED):
+        assert "before the cluster was restored" in warning(new, UNFINISHED, name)["what"]
+    new.run("lrp rm holder")
+    time.sleep(5)  # an active deletion tries again every second
+    assert has_volume(new, VALKEY)
+    assert new.databases()[ABANDONED]["tools_version"] == OLD_TOOLS_VERSION
+
+    cancel(new, VALKEY)
+    new.shell(warning(new, UNFINISHED, ABANDONED)["command"])
+    assert new.databases()[ABANDONED]["tools_version"] == TOOLS_VERSION
+    assert lost_writes(db, VALKEY) == lost_writes(db, ABANDONED) == []
+    assert new.warnings(OUTDATED) == new.warnings(UNFINISHED) == {}
 
 
 def test_a_backup_of_0_5_is_restored_with_protected_databases(db):
     for name in MACHINES:
         db.site.wipe(name)
-    n1 = CommandLine(db.site.boot("n1", 11))
+    n1 = DatabaseClient(db.site.boot("n1", 11))
     n1.shell("cp /mnt/shared/prod.backup /mnt/shared/first.key .")
     follow(db.site, BACKUP_PAGE, "### Rebuild from a snapshot file")
     wait_for_format(n1)
@@ -327,6 +421,6 @@ def test_a_backup_of_0_5_is_restored_with_protected_databases(db):
     assert listed.keys() == DATABASES.keys()
     for name, (engine, _, memory_mb, operation) in DATABASES.items():
         assert (listed[name][0], *listed[name][2:]) == (engine, memory_mb, operation)
-    for name in SERVERS:
+    for name in SERVERS_OF_0_5:
         rejected = n1.run(f"lrp scale {name} 2", check=False)
         assert rejected.returncode == 4, rejected.stderr
