@@ -114,6 +114,10 @@ class Client:
         """Return a client with another timeout on the same connection. Closing one closes both."""
         return self.over(self.connection, ids=self._ids, domain=self.domain, timeout_s=timeout_s)
 
+    def in_domain(self, domain: str) -> Self:
+        """Return a client with another default domain on the same connection."""
+        return self.over(self.connection, ids=self._ids, domain=domain, timeout_s=self.timeout_s)
+
     @asynccontextmanager
     async def cached_reads(
         self, prefetch: Callable[[Self], Iterable[Awaitable[object]]] = lambda _: ()

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.v1 import definition_pb2
+from diegod.v1.database_pb2 import DatabaseDefinition
 
 Document = (
     definition_pb2.TaskDefinition
@@ -12,6 +13,7 @@ Document = (
     | definition_pb2.TaskScheduleDefinition
     | definition_pb2.DomainDefinition
     | definition_pb2.VolumeDefinition
+    | DatabaseDefinition
 )
 #: The kind and the name, which is a task's guid or an LRP's process guid.
 Ref = tuple[str, str]
@@ -37,19 +39,23 @@ def ref_of(document: Document) -> Ref:
         return "task_schedule", document.name
     if isinstance(document, definition_pb2.VolumeDefinition):
         return "volume", document.name
+    if isinstance(document, DatabaseDefinition):
+        return "database", document.name
     return "domain", document.domain
 
 
 def key_of(document: Document) -> DocumentKey:
-    """Return a document's key. Tasks and LRPs are named per domain, other kinds per cluster."""
+    """Tasks, LRPs and databases are named per domain, and other kinds per cluster."""
     kind, name = ref_of(document)
     if isinstance(document, definition_pb2.TaskDefinition | definition_pb2.LrpDefinition):
         return kind, name_of(document), document.domain or DEFAULT_DOMAIN
+    if isinstance(document, DatabaseDefinition):
+        return kind, name, document.domain or DEFAULT_DOMAIN
     return kind, name, ""
 
 
 def in_apply_order(documents: Sequence[Document]) -> list[Document]:
-    """Sort the documents: domains and volumes first, then the others after their dependencies.
+    """Put domains, volumes and databases first, and the others after their dependencies.
 
     The given order is otherwise retained. Dependencies that are not among the documents are left to
     the cluster. Raises CycleError.
@@ -58,7 +64,7 @@ def in_apply_order(documents: Sequence[Document]) -> list[Document]:
     order = _Order(by_key)
     for key in by_key:
         order.visit(key)
-    ranks = {"domain": 0, "volume": 1}
+    ranks = {"domain": 0, "volume": 1, "database": 2}
     return sorted(order.done.values(), key=lambda each: ranks.get(ref_of(each)[0], len(ranks)))
 
 
@@ -103,9 +109,9 @@ def waits_for(document: Document) -> list[Ref]:
         tasks = [document.task, *(step.task for step in document.steps)]
         found = [ref for task in tasks for ref in _dependencies(task.depends_on)]
         return [ref for ref in found if ref not in steps]
-    if isinstance(document, definition_pb2.DomainDefinition | definition_pb2.VolumeDefinition):
-        return []
-    return _dependencies(document.depends_on)
+    if isinstance(document, definition_pb2.TaskDefinition | definition_pb2.LrpDefinition):
+        return _dependencies(document.depends_on)
+    return []
 
 
 def _dependencies(given: Sequence[definition_pb2.Dependency]) -> list[Ref]:

@@ -21,7 +21,7 @@ from diegod.models.validation import admission
 from diegod.specs.foreign_names import our_field, our_kind
 from diegod.specs.nodes import Entry, Mapping, Node, Scalar, Sequence, described
 from diegod.specs.values import MismatchError, empty_value, map_key, scalar, text_key
-from diegod.v1 import definition_pb2
+from diegod.v1 import database_pb2, definition_pb2
 
 #: The document types that this release supports, by the value of `kind`.
 KINDS: dict[str, type[admission.Definition]] = {
@@ -30,6 +30,7 @@ KINDS: dict[str, type[admission.Definition]] = {
     "task_schedule": definition_pb2.TaskScheduleDefinition,
     "domain": definition_pb2.DomainDefinition,
     "volume": definition_pb2.VolumeDefinition,
+    "database": database_pb2.DatabaseDefinition,
 }
 
 
@@ -52,6 +53,7 @@ class SpecDocument:
     line: int
     definition: admission.Definition | None
     problems: tuple[SpecProblem, ...]
+    lines: dict[str, int] = field(default_factory=dict, compare=False)  # by the path of a field
 
 
 def read_document(node: Node) -> SpecDocument:
@@ -77,7 +79,7 @@ def read_document(node: Node) -> SpecDocument:
         convert_to_ascii(definition.routes)
     walk.admit(definition, node.line)
     ordered = sorted(walk.problems, key=lambda found: found.line)
-    return SpecDocument(kind, node.line, definition, tuple(ordered))
+    return SpecDocument(kind, node.line, definition, tuple(ordered), walk.lines)
 
 
 def _kind(heads: list[Entry], line: int, cure: str) -> tuple[str, SpecProblem | None]:

@@ -57,25 +57,26 @@ class DatabaseDefinition(_message.Message):
     SETTINGS_FIELD_NUMBER: _builtins.int
     EXTENSIONS_FIELD_NUMBER: _builtins.int
     name: _builtins.str
+    """The name, which is unique in its domain. It is also the server's host name"""
     domain: _builtins.str
-    """Empty: "default" """
+    """The domain whose workloads may use it. Empty: "default" """
     engine: _builtins.str
-    """postgres, valkey, or the name of a plugin. Default: postgres"""
+    """postgres, valkey, or the name of a plugin. Empty: postgres, or that of an existing database"""
     memory_mb: _builtins.int
-    """Of each server"""
+    """The memory of each server"""
     size_mb: _builtins.int
-    """Of its volume"""
+    """The size of its volume"""
     cell_id: _builtins.str
     """For a new single server: the cell that stores its data"""
     replicas: _builtins.int
-    """1 or 3"""
+    """The number of servers: 1 or 3"""
     @_builtins.property
     def settings(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
-        """They are added to the present ones. An empty value removes a setting"""
+        """The server's settings. They are added to the present ones. An empty value removes a setting"""
 
     @_builtins.property
     def extensions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """They are added to the present ones"""
+        """The extensions that the superuser creates. They are added to the present ones"""
 
     def __init__(
         self,

@@ -144,7 +144,7 @@ def _defaults() -> Facts:
         if hasattr(definition, "completion_callback_url"):
             definition.completion_callback_url = "http://example.com"
         before = {path: value for path, _, _, value in _given(definition)}
-        if not isinstance(definition, (KINDS["domain"], KINDS["volume"])):
+        if not isinstance(definition, (KINDS["domain"], KINDS["volume"], KINDS["database"])):
             admission.fill_defaults(definition)
         for path, message, field, value in _given(definition):
             if path not in before:

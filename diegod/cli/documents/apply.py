@@ -23,9 +23,9 @@ async def apply(
 ) -> None:
     """Create or update resources from spec files.
 
-    Stores tasks, LRPs, task schedules, volumes and domains, dependencies first, then waits until
-    the LRPs are running and the tasks that they depend on have completed. Nothing is stored if any
-    document is invalid or would be rejected in the cluster's current state.
+    Stores tasks, LRPs, task schedules, volumes, databases and domains, dependencies first, then
+    waits until the LRPs are running and the tasks that they depend on have completed. Nothing is
+    stored if any document is invalid or would be rejected in the cluster's current state.
 
     Examples:
         # Preview the changes, then apply them

@@ -41,6 +41,7 @@ class DatabaseOptions:
     settings: Mapping[str, str] = field(default_factory=dict)
     extensions: tuple[str, ...] = ()
     expected_revision: int = 0
+    cause: str = ""  # for the audit log. Empty: the `db` command
 
     def definition(self, client: "Client", name: str) -> api.DatabaseDefinition:
         return api.DatabaseDefinition(
@@ -65,7 +66,7 @@ async def create_database(
     caller: Caller, client: "Client", name: str, options: DatabaseOptions
 ) -> StoredDatabase:
     """Create a database unless it exists, or start a removed one with its data."""
-    request = api.CreateDatabaseRequest(cause="diegod db create")
+    request = api.CreateDatabaseRequest(cause=options.cause or "diegod db create")
     return await _define(caller, client, name, options, request)
 
 
@@ -73,7 +74,7 @@ async def update_database(
     caller: Caller, client: "Client", name: str, options: DatabaseOptions
 ) -> StoredDatabase:
     """Without options, install the newest packages. The server restarts only if it changes."""
-    request = api.ChangeDatabaseRequest(cause="diegod db update")
+    request = api.ChangeDatabaseRequest(cause=options.cause or "diegod db update")
     return await _define(caller, client, name, options, request)
 
 

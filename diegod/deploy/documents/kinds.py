@@ -26,6 +26,7 @@ from diegod.specs.apply_order import (
 from diegod.specs.plan import Plan
 from diegod.specs.plan_others import plan_domain, plan_schedule, plan_task
 from diegod.specs.plan_volumes import plan_volume
+from diegod.v1.database_pb2 import DatabaseDefinition
 from diegod.v1.definition_pb2 import (
     DomainDefinition,
     LrpDefinition,
@@ -92,6 +93,10 @@ async def _plan_of(client: "Client", document: Document, starts: bool) -> Plan:
         return plan_schedule(await _schedule(client, document.name), _filled(document))
     if isinstance(document, VolumeDefinition):
         return plan_volume((await stored_volumes(client)).get(document.name), document)
+    if isinstance(document, DatabaseDefinition):
+        from diegod.deploy.documents.databases import database_plan_of  # slow to import
+
+        return await database_plan_of(client, document)
     domains = {each.domain.domain: each.domain for each in await client.domains.list()}
     current = domains.get(document.domain)
     has_row = current is not None and current.provenance.revision > 0
@@ -143,6 +148,10 @@ async def apply_one(
         caller.report(DocumentStored(text, *ref_of(document), not answer.already_there))
     elif isinstance(document, VolumeDefinition):
         await store_volume(caller, client, document, cause)
+    elif isinstance(document, DatabaseDefinition):
+        from diegod.deploy.documents.databases import store_database  # slow to import
+
+        await store_database(caller, client, document, cause)
     else:
         if (access := access_change_of(document)) is not None:
             await client.domains.set_access(document.domain, access, cause)

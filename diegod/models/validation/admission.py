@@ -22,6 +22,7 @@ from diegod.models.validation.array_rules import array_problems
 from diegod.models.validation.autoscale_rules import autoscale_policy
 from diegod.models.validation.constraint_rules import placement_constraints
 from diegod.models.validation.container_rules import container_options
+from diegod.models.validation.database_options import database_problems
 from diegod.models.validation.defaults import fill_defaults
 from diegod.models.validation.dependency_rules import dependencies
 from diegod.models.validation.egress_rules import egress_rules
@@ -34,7 +35,7 @@ from diegod.models.validation.output_image_rules import output_image
 from diegod.models.validation.secret_rules import secret_references
 from diegod.models.validation.update_rules import update_policy
 from diegod.models.validation.volume_options import volume_problems
-from diegod.v1 import definition_pb2
+from diegod.v1 import database_pb2, definition_pb2
 
 __all__ = ["Definition", "fill_defaults", "lrp_row", "problems", "schedule_row", "task_row"]
 
@@ -46,6 +47,7 @@ Definition = (
     | definition_pb2.TaskScheduleDefinition
     | definition_pb2.DomainDefinition
     | definition_pb2.VolumeDefinition
+    | database_pb2.DatabaseDefinition
 )
 
 
@@ -64,6 +66,8 @@ def problems(definition: Definition) -> list[Problem]:
         found += allow_rule_problems("allow_rules", definition.domain, definition.allow_rules)
     elif isinstance(definition, definition_pb2.VolumeDefinition):
         found = [*volume_problems(definition)]
+    elif isinstance(definition, database_pb2.DatabaseDefinition):
+        found = [*database_problems(definition)]
     else:
         found = [*_lrp(definition)]
     return [*found, *_size(definition)]

@@ -70,16 +70,30 @@ def configuration_problems(
     settings: Mapping[str, str],
     extensions: Collection[str],
 ) -> Iterator[str]:
+    """Yield the problems with the flags of `db update`."""
+    for field, name, why in objections(engine, record, settings, extensions):
+        flag = "--set" if field == "settings" else "--extension"
+        yield one_line(f"{flag} {name}: {why}" if name else f"{flag}: {why}")
+
+
+def objections(
+    engine: ManagedEngine,
+    record: Database,
+    settings: Mapping[str, str],
+    extensions: Collection[str],
+) -> Iterator[tuple[str, str, str]]:
+    """Yield the field of `DatabaseDefinition`, the name of its item or "", and the problem."""
     for name, value in sorted(settings.items()):
         if why := _setting_problem(engine, record, name.lower(), value):
-            yield one_line(f"--set {name}: {why}")
+            yield "settings", name, why
     for name in (each for each in extensions if each not in engine.extensions):
         near = closest(name, engine.extensions)
         known = f"It has: {', '.join(sorted(engine.extensions)) or 'none'}"
         hint = f"Did you mean {near}?" if near else known
-        yield one_line(f"--extension {name}: {engine.title} has no such extension. {hint}")
-    if len(ascii((dict(record.settings), dict(settings)))) > DATABASE_CONFIGURATION_BYTES_MAX // 2:
-        yield f"--set: all settings can have at most {DATABASE_CONFIGURATION_BYTES_MAX // 2} bytes"
+        yield "extensions", name, f"{engine.title} has no such extension. {hint}"
+    bytes_max = DATABASE_CONFIGURATION_BYTES_MAX // 2
+    if len(ascii((dict(record.settings), dict(settings)))) > bytes_max:
+        yield "settings", "", f"all settings can have at most {bytes_max} bytes"
 
 
 def _setting_problem(engine: ManagedEngine, record: Database, name: str, value: str) -> str:

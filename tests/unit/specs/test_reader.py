@@ -44,7 +44,7 @@ ITS_LINES = [
     "web.yaml:18 max_pids: has no value; set one, or remove the field",
 ]
 
-KINDS = "task, lrp, task_schedule, domain or volume"
+KINDS = "task, lrp, task_schedule, domain, volume or database"
 NO_KIND = f"is not a valid kind; expected {KINDS}"
 
 

@@ -1,17 +1,16 @@
 """Checks the options that creations, updates and restores share."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from diegod.database_tools import layout
 from diegod.database_tools.layout import MEMBERS
 from diegod.internal.v1.command_pb2 import StartDatabaseOperation
-from diegod.models import limits
 from diegod.models.deploy_errors import DeployError
-from diegod.models.errors import Problem, Reason
+from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.replication.directories import is_replicated
-from diegod.models.validation import field_rules
+from diegod.models.validation.database_options import bound_problems
 from diegod.raftbbs.api.member_handle import invalid
 from diegod.raftbbs.controllers.databases.actions import Steps
 from diegod.raftbbs.controllers.databases.steps.capacity import database_cells
@@ -23,24 +22,16 @@ from diegod.specs.databases.definitions import CONSOLE_KEY
 from diegod.specs.databases.descriptions import description_of, description_problems
 from diegod.specs.databases.engine import ManagedEngine
 from diegod.specs.databases.repositories import LOCAL, repository_problems
-from diegod.v1.database_pb2 import DatabaseDefinition, DatabaseEngineDescription
+from diegod.v1.database_pb2 import DatabaseEngineDescription
 
 
 def accept_options(work: DatabaseWork, request: Any) -> None:
     """Copy a request's options to its operation. Raises DomainError if one is out of range."""
-    if problems := [*_problems(request.definition)]:
+    if problems := [*bound_problems(request.definition)]:
         raise invalid(problems)
     work.change.CopyFrom(request.definition)
     work.change.domain = work.domain
     work.stored.repository.CopyFrom(request.repository)
-
-
-def _problems(definition: DatabaseDefinition) -> Iterator[Problem]:
-    yield from field_rules.between("memory_mb", definition.memory_mb, 0, limits.MEMORY_MB_MAX)
-    yield from field_rules.between("size_mb", definition.size_mb, 0, limits.DISK_MB_MAX)
-    yield from field_rules.domain("cell_id", definition.cell_id)
-    if definition.ByteSize() > 2 * limits.DATABASE_CONFIGURATION_BYTES_MAX:
-        yield Problem("", f"must have at most {2 * limits.DATABASE_CONFIGURATION_BYTES_MAX} bytes")
 
 
 def accept_plugin(work: DatabaseWork, plugin: DatabaseEngineDescription) -> None:
