@@ -138,6 +138,7 @@ async def cluster_findings(client: "Client") -> list[UpgradeFinding]:
         *findings.of_cluster(status, own),
         *findings.of_old_nodes(cells, await client.ingress.get(), await client.brains.lock()),
         *findings.of_git_runners(lrps),
+        *findings.of_databases(lrps, status.cluster_format),
         *findings.of_definitions((what, told) for what, e in stored if (told := problems(e))),
         *cross_domain_calls(((what, w) for what, e in stored for w in _workloads(e)), lrps),
         *findings.of_unsaved_data(await find_unsaved_data(client, lrps)),

@@ -13,7 +13,10 @@ from diegod.models.cluster.oldest_release import (
     OLDEST_RELEASE,
     TOO_OLD,
 )
+from diegod.models.databases.operations import OPERATIONS_FORMAT
+from diegod.models.databases.servers import is_server
 from diegod.models.errors import Problem
+from diegod.models.network.workload_names import name_of
 from diegod.plugins.registry import PluginEntry, PluginState
 from diegod.v1.cluster_pb2 import Alarm, BbsMember, GetBbsStatusReply, GetVersionReply
 from diegod.v1.ingress_pb2 import GetIngressReply
@@ -146,6 +149,18 @@ def of_git_runners(lrps: Iterable[DesiredLrp]) -> Iterator[UpgradeFinding]:
                 f"it {TOO_OLD}",
                 oldest_release.git_runner_fix("APP", each.domain),
             )
+
+
+def of_databases(lrps: Iterable[DesiredLrp], cluster_format: int) -> Iterator[UpgradeFinding]:
+    """For 0.6 only: its members carry out no operation, but their alarms advise `db` commands."""
+    if cluster_format < OPERATIONS_FORMAT and any(is_server(x, name_of(x)) for x in lrps):
+        yield UpgradeFinding(
+            "databases",
+            NOTE,
+            "this client cannot change a database until the last member is upgraded",
+            "until then, run commands such as db update and db recover with a client of 0.6. Each "
+            "machine has one until its upgrade",
+        )
 
 
 def of_settings(problems: Sequence[str], file: str) -> Iterator[UpgradeFinding]:

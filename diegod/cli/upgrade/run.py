@@ -64,7 +64,8 @@ async def run(
     routers, and waits for health after each. Stops at the first problem; run it again to continue.
     Containers keep running, except that each replicated volume first moves off the machine, which
     restarts its instances. Afterwards, container traffic between public addresses changes to
-    WireGuard, and the command reports the machines that cannot use it.
+    WireGuard, and the command reports the machines that cannot use it. Finally, it lists the
+    databases that need `diegod db update` for newer tools.
 
     Examples:
         # Upgrade the cluster to the version of this client
@@ -95,10 +96,13 @@ async def run(
             if pending and not dry_run:
                 await _confirm_and_run(upgrade, yes=yes)
             if not dry_run:
-                from diegod.deploy.git.poller import update_pollers  # slow to import
+                # These are slow to import.
+                from diegod.cli.upgrade.databases import report_outdated_databases
+                from diegod.deploy.git.poller import update_pollers
 
                 await update_pollers(session, client)
                 await await_encryption(session, client, health, wait_s)
+                await report_outdated_databases(session, session.patient(client))
         finally:
             await upgrade.remove_copies()
     return DONE

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.models.cluster.alarms import alarm_text
+from diegod.models.databases.operations import OPERATIONS_FORMAT
 from diegod.models.definitions.image_reference import is_image
 from diegod.models.definitions.image_volumes import UNSAVED_DATA, is_persistent
 from diegod.models.hints.printable import one_line
@@ -30,9 +31,12 @@ async def find_unsaved_data(client: "Client", lrps: Collection[DesiredLrp]) -> l
     }
     if not candidates:
         return []
-    reported = (await client.status()).bbs.known_alarms
-    found = [e for e in reported if e.kind == UNSAVED_DATA and e.process_guid in candidates]
-    return [*found, *transaction_alarms(lrps)]
+    bbs, of_valkey = (await client.status()).bbs, [*transaction_alarms(lrps)]
+    if bbs.cluster_format < OPERATIONS_FORMAT:  # For 0.6 only: this client cannot update it yet
+        for each in of_valkey:
+            each.fix = "update it first with a client of 0.6, which retains its data"
+    found = [e for e in bbs.known_alarms if e.kind == UNSAVED_DATA and e.process_guid in candidates]
+    return [*found, *of_valkey]
 
 
 async def report_unsaved_data(
