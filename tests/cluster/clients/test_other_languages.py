@@ -1,15 +1,13 @@
 """The programs of docs/grpc-client.md run as the page describes."""
 
-import json
 import os
-import re
 import shutil
 import subprocess
 import sys
 
 import pytest
 
-from tests.repo import tree
+from tests.cluster.clients.examples import run_example
 
 pytestmark = [
     pytest.mark.long,
@@ -21,29 +19,13 @@ GO_PLUGINS = (
     "google.golang.org/protobuf/cmd/protoc-gen-go@latest",
     "google.golang.org/grpc/cmd/protoc-gen-go-grpc@latest",
 )
-
-
-def run_example(dev, directory, language, file):
-    page = (tree.ROOT / "docs/grpc-client.md").read_text()
-    pattern = rf"```sh\n([^`]*)```\s*```{language}\n(.*?)^```"
-    [(commands, program)] = re.findall(pattern, page, re.DOTALL | re.MULTILINE)
-    (directory / file).write_text(program)
-    dev.run("api", "export", str(directory / "api")).succeeded()
-    parts = json.loads((dev.directory / "cluster.json").read_text())["parts"]
-    port = next(part["port"] for part in parts if part["role"] == "bbs")
-    commands = commands.replace("8889 CERTIFICATE_DIRECTORY", f"{port} {dev.directory}/client")
-    environ = os.environ | {"PATH": f"{directory}/bin:{os.environ['PATH']}"}
-    done = subprocess.run(
-        ["sh", "-ec", commands], cwd=directory, env=environ, capture_output=True, text=True
-    )
-    assert done.returncode == 0, done.stderr
-    assert done.stdout.endswith("hello\nexit status 0 result 42\n")
+TASK_OUTPUT = "hello\nexit status 0 result 42\n"
 
 
 @pytest.mark.ci
 @pytest.mark.skipif(not shutil.which("npm"), reason="needs npm")
 def test_the_node_example_runs(dev, tmp_path):
-    run_example(dev, tmp_path, "js", "main.js")
+    assert run_example(dev, tmp_path, "main.js").endswith(TASK_OUTPUT)
 
 
 @pytest.mark.skipif(not shutil.which("go"), reason="needs go")
@@ -55,4 +37,4 @@ def test_the_go_example_runs(dev, tmp_path):
     protoc = tmp_path / "bin/protoc"
     protoc.write_text(f'#!/bin/sh\nexec {sys.executable} -m grpc_tools.protoc "$@"\n')
     protoc.chmod(0o755)
-    run_example(dev, tmp_path, "go", "main.go")
+    assert run_example(dev, tmp_path, "main.go").endswith(TASK_OUTPUT)
