@@ -38,13 +38,17 @@ async def start_operation(
     caller: Caller, client: "Client", request: "OperationRequest"
 ) -> DatabaseOperation:
     """Wait for the database's present operation, if any, and start this one."""
-    reported = ""
+    reported, unknown = "", None
     while True:
         try:
             return await client.databases.start(request)
         except DomainError as error:
+            if error.reason is Reason.UNKNOWN_OUTCOME and unknown is None:
+                unknown = error  # the leader recognizes the request's ID, so ask it once more
+                continue
             if error.reason is not Reason.LOCK_COLLISION:
-                raise _rejection(error) from None
+                raise _rejection(unknown or error) from None
+            unknown = None
             if error.message != reported:
                 reported = error.message
                 caller.note(f"waiting: {one_line(reported)}")
