@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -10,9 +11,11 @@ from diegod.cellruntime.container_access.service import RECONNECT_TIMEOUT_S, Con
 from diegod.cellruntime.container_access.session import ResumableSession
 from diegod.contracts.backend import ContainerSpec, ContainerState, ExecResult
 from diegod.database_tools import layout
+from diegod.internal.v1.command_pb2 import ReportVolumeBackup
 from diegod.internal.v1.database_status_pb2 import ListDatabaseStatusesReply
 from diegod.models.databases.names import volume_name
 from diegod.models.errors import DomainError, Reason
+from diegod.node.cell_parts.volumes import VolumesOfBbs
 from diegod.rpc.methods.internal import DatabaseStatusApi
 from diegod.rpc.methods.resources import ImageApi
 from diegod.rpc.methods.workloads import LogApi
@@ -48,6 +51,20 @@ class DatabaseCell(SimCell):
         handlers[ImageApi.RESOLVE.name] = _resolve
         handlers[LogApi.READ.name] = _read_logs
         handlers[DatabaseStatusApi.LIST.name] = self._list_statuses
+        process.main(self._keep_backing_up(records))
+
+    async def _keep_backing_up(self, records: VolumesOfBbs) -> None:
+        """Report one backup of each directory, because `db recover` needs it."""
+        while True:
+            await asyncio.sleep(3.0)
+            with suppress(DomainError):
+                for volume in [each.volume for each in await records.recent_statuses()]:
+                    for each in volume.folders:
+                        if each.cell_id == self.name and not each.backup.snapshot_id:
+                            report = ReportVolumeBackup(name=volume.name, folder_id=each.folder_id)
+                            report.backup.snapshot_id = "0" * 64
+                            report.backup.attempted_at.FromSeconds(int(self.machine.wall()))
+                            await records.report_backup(report)
 
     async def _list_statuses(self, request, caller) -> ListDatabaseStatusesReply:
         reply = ListDatabaseStatusesReply()

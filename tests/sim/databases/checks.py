@@ -113,8 +113,7 @@ class DatabaseChecks:
         if (old := self._active.get(name)) is not None:
             self._ring.counts["cancelled operations"] += 1
             if not _may_cancel(new, old.operation):
-                names = operation_name(new), operation_name(old.operation)
-                self._ring.complain("a new {} of {2} has cancelled its {}".format(*names, name))
+                self._ring.complain(f"{new.by} has cancelled {old.operation.by} on {name}")
         self._note(stored, "starts")
         self._active[name] = stored
         if new.change.memory_mb and self._acknowledged[name].memory_mb:

@@ -7,17 +7,20 @@ result.
 
 import asyncio
 import shutil
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from unittest.mock import patch
 
 from diegod.deploy.databases import app_roles
 from diegod.models.databases.operations import is_active, operation_name
 from diegod.node.member_parts.database_engines import INSTALLED_ENGINES
+from diegod.raftbbs.api.resources import volumes
 from diegod.raftbbs.core.databases import lookup
 from diegod.raftbbs.store.state import StateView
 from diegod.specs.databases import tool_bundle
 from diegod.v1.database_pb2 import Database, DatabaseOperation
+from diegod.v1.record_pb2 import Volume
+from diegod.v1.volume_pb2 import VolumeStatus
 from diegod.world.ids import SeededIds
 from tests.sim import ring as whole_cluster
 from tests.sim.databases.cell import DatabaseCell
@@ -165,13 +168,15 @@ class DatabaseStory:
         """Return the next command that a database needs."""
         name, operation, lrp = record.name, record.operation, self.checks.lrps.get(record.name)
         with self._state() as state:
-            folders = lookup.parts_of(state, record).volume
+            volume = lookup.parts_of(state, record).volume or Volume()
         if lrp and lrp.stopped:
             return User.start, name
         if lrp and BROKEN in lrp.definition.environment_variables:
             return User.edit, name
-        if folders and any(x.lost and not x.HasField("refill") for x in folders.folders):
-            return User.recover, name
+        for each in (x for x in volume.folders if x.lost and not x.HasField("refill")):
+            return (
+                User.recover if each.backup.snapshot_id or volume.replicated_by else User.refill
+            ), name
         if is_active(operation):
             return None
         match operation.kind:
@@ -187,17 +192,23 @@ class DatabaseStory:
         return getattr(User, operation_name(operation)), name
 
 
+def _add_backup_plan(state: StateView, statuses: Iterable[VolumeStatus], now: float) -> None:
+    for each in statuses:
+        each.has_offsite_repository = True
+
+
 @contextmanager
-def deterministic_clients(seed: int | str) -> Iterator[None]:
-    """The real tools would also make each definition large, and the simulation slow."""
+def simulated_surroundings(seed: int | str) -> Iterator[None]:
+    """Replace what is slow or random: the tools' large file, a client's passwords, and restic."""
     passwords = SeededIds(f"{seed} passwords")
     with (
         patch.object(tool_bundle, "_tools", str),
         patch.object(app_roles, "new_password", passwords.new_id),
+        patch.object(volumes, "add_backup_plan", _add_backup_plan),
     ):
         yield
 
 
 def simulate(seed: int | str, *, verbose: bool = False) -> Report:
-    with deterministic_clients(seed):
+    with simulated_surroundings(seed):
         return whole_cluster.simulate(seed, verbose=verbose, tell=lambda x: DatabaseStory(x).tell())

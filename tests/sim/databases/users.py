@@ -15,13 +15,17 @@ from diegod.deploy.bindings.targets import bind_database
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases import operations
 from diegod.deploy.databases.operations import DatabaseOptions
+from diegod.deploy.databases.recovery import recover_database
 from diegod.deploy.documents.bindings import add_bindings
 from diegod.deploy.documents.lrps import store
 from diegod.deploy.lookup.workloads import stored_lrp
+from diegod.models.databases.names import volume_name
 from diegod.models.errors import DomainError, Reason
+from diegod.rpc.methods.resources import VolumeApi
 from diegod.v1.backup_pb2 import BackupDestination
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import ControlLrpRequest
+from diegod.v1.volume_pb2 import RecoverVolumeRequest
 from diegod.world.ids import SeededIds
 from tests.sim.databases.checks import CHANGE, DOMAIN, DatabaseChecks, databases_of
 from tests.sim.databases.servers import BROKEN
@@ -104,7 +108,12 @@ class User(Caller):
         await operations.rotate_passwords(self, self._client, name, workload)
 
     async def recover(self, name: str) -> None:
-        await operations.recover_database(self, self._client, name, lambda question: True)
+        await recover_database(self, self._client, name)
+
+    async def refill(self, name: str) -> None:
+        """Run `volume recover`, for a directory that was lost before its first backup."""
+        request = RecoverVolumeRequest(name=volume_name(DOMAIN, name))
+        await VolumeApi.RECOVER.call(self._client.connection.cluster, request)
 
     async def remove(self, name: str) -> None:
         await operations.remove_database(self, self._client, name, delete_data=False)
