@@ -399,6 +399,7 @@ def test_each_command_has_a_valid_example() -> None:
         *OF_APPS,
         "save_git_connection",  # api/git/test_service.py
         "update_database",  # databases/test_records.py
+        *("start_database_operation", "save_database_operation"),  # controllers/databases
         "report_withdrawal",  # databases/test_failovers.py
         *("extend_array", "reconcile_array"),  # tasks/test_arrays.py
     )

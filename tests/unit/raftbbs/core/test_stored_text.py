@@ -82,6 +82,7 @@ CALLS: list[tuple[str, tuple[Any, ...], str]] = [
         (23,),
         "no /23 subnet is free: add a range to [network] container_ranges on every BBS member",
     ),
+    ("operation_cancelled", ("user/ann",), "it was cancelled by user/ann"),
     ("duration", (-1,), "0 s"),
     ("duration", (60 * NS_PER_S - 1,), "59 s"),
     ("duration", (60 * NS_PER_S,), "1 min"),

@@ -119,7 +119,8 @@ async def test_updates_retain_each_other_and_lrp_update_and_lrp_stop(leader):
     lrp = (await leader.call(ADMIN, "LrpService/Get", process_guid="shop")).desired_lrp
     lrp.definition.memory_mb, lrp.definition.environment_variables["NOTE"] = 600, "mine"
     await leader.teams.lrp(ADMIN, lrp.definition)
-    assert (record := await leader.record()).revision > known
+    record = await leader.record()
+    assert record.revision > known
 
     change = {"settings": {"work_mem": "8MB"}, "size_mb": 4000}
     update = await leader.request("Change", definition=change, expected_revision=record.revision)
