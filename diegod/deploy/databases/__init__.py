@@ -1,1 +1,1 @@
-"""The operations of `diegod db`, which store the parts of a database's record (decision 0064)."""
+"""The client's part of `diegod db`: requests for operations, roles, dumps and summaries."""
