@@ -56,6 +56,7 @@ def test_the_record_follows_the_steps_of_a_client_of_0_5(shop):
         image=image | {"checked_at": built_at},
         created_at=built_at,
         has_server=True,
+        revision=shop.board.state().counters().revision,
     )
 
     shop.fill_volume()
@@ -92,7 +93,10 @@ def test_the_record_follows_lrp_update_and_a_rollback_by_the_brain(shop):
     shop.do(**desire(server(image=2, memory_mb=512)))
     assert (shop.record.memory_mb, shop.record.tools_version) == (512, 2)
     assert shop.record.image.checked_at.seconds == before.image.checked_at.seconds + 60
+    updated = shop.record.revision
     shop.as_brain("fail_rollout")
+    assert before.revision < updated < shop.record.revision
+    before.revision = shop.record.revision
     assert shop.record == before
 
 
