@@ -50,6 +50,7 @@ def database_parts(
         server.environment_variables[variable] = text
         if not text:
             del server.environment_variables[variable]
+    server.update.watch_ms = 0  # a crash or a reboot must not undo an update that has succeeded
     if record.is_preview:
         server.metric_tags[PREVIEW_TAG] = "true"
     if record.replicas == MEMBERS:
