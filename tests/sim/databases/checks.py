@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from diegod.database_tools.layout import REPOSITORY_KEY
 from diegod.internal.v1.command_pb2 import Batch, Command, StoredDatabaseOperation
+from diegod.models.cluster.epochs import epoch_of
 from diegod.models.databases.names import secret_name
 from diegod.models.databases.operations import is_active, operation_name
 from diegod.raftbbs.core.databases import lookup
@@ -67,6 +68,8 @@ class DatabaseChecks:
         for command, revision in accepted:
             self.writers.add(command.by)
             self._follow_operation(command, revision)
+            if command.HasField("fail_rollout"):
+                self._ring.note(f"rollback: {command.cause}")
         for guid in dict.fromkeys(x.desired_lrp.process_guid for x in entry.changes):
             if guid:
                 self._follow_lrp(state, guid, [command for command, _ in accepted])
@@ -93,10 +96,16 @@ class DatabaseChecks:
             operation = stored.operation
             self._note(stored, f"{stored.step}: {operation.progress} {operation.problem}")
             self._ring.counts["stuck operations"] += operation.state == _Operation.STUCK
+            if epoch_of(operation.id) != epoch_of(revision):
+                self._ring.counts["inherited operations"] += 1
+                if operation.state != _Operation.WAITING:
+                    self._ring.complain(f"an operation of {stored.name} continues in a new epoch")
             if not is_active(operation):
                 self._end(self._active.pop(stored.name))
         elif (step := command.database_step).operation_id:
             self._check_turn(step.name, step.operation_id, step.revision, command)
+            if epoch_of(step.operation_id) != epoch_of(revision):
+                self._ring.complain(f"an operation of {step.name} continues in a new epoch")
 
     def _note(self, stored: StoredDatabaseOperation, what: str) -> None:
         operation = stored.operation

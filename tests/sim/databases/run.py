@@ -6,7 +6,6 @@ result.
 """
 
 import asyncio
-import shutil
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from unittest.mock import patch
@@ -25,10 +24,10 @@ from diegod.world.ids import SeededIds
 from tests.sim import ring as whole_cluster
 from tests.sim.databases.cell import DatabaseCell
 from tests.sim.databases.checks import DatabaseChecks
+from tests.sim.databases.faults import WEATHER, DatabaseNemesis, recover_quorum
 from tests.sim.databases.final_checks import final_problems
 from tests.sim.databases.servers import BROKEN, Servers
 from tests.sim.databases.users import VALKEY, WORKLOADS, User, Users
-from tests.sim.nemesis import Nemesis, Weather
 from tests.sim.ring import Ring
 from tests.sim.simulation import Report
 
@@ -37,14 +36,7 @@ COUNTS = (
     *("create", "update", "convert", "rotate", "restore", "recover", "remove", "delete", "move"),
     *("bind", "lrp update", "lrp stop", "passwords replaced", "rejected requests"),
     *("client lost", "leader crash", "member paused", "machine lost", "failed operations"),
-)
-_WEATHER = Weather(
-    {
-        **dict.fromkeys(("delay", "reset", "isolate", "crash after commit", "cut cell"), 1),
-        **dict.fromkeys(("crash leader", "pause member", "lose machine"), 2),
-        "crash agent": 1,
-    },
-    pause_s=(4.0, 14.0),
+    *("new epoch", "inherited operations"),
 )
 _CELLS, _USERS = 4, 5
 _FAULTS_S = 150.0
@@ -52,31 +44,6 @@ _FAULTS_S = 150.0
 _ENDS_WITHIN_S = 300.0
 _REPAIRS_MAX = 12
 _Operation = DatabaseOperation
-
-
-class _DatabaseNemesis(Nemesis):
-    def __init__(self, ring: Ring) -> None:
-        super().__init__(ring)
-        self._strikes |= {
-            "cut cell": self._cut_cell,
-            "crash agent": lambda: self._crash(self._chance.choice(ring.cells), "agent crash"),
-            "lose machine": self._lose_machine,
-        }
-
-    def _cut_cell(self) -> None:
-        cell, members = self._chance.choice(self._ring.cells), self._ring.members
-        self._cut_both_ways("partition, cells cut off", [cell.name], [x.name for x in members])
-
-    def _lose_machine(self) -> None:
-        """One machine at a time is lost. It returns later, and sometimes without its volumes."""
-        cell = self._chance.choice(self._ring.cells)
-        if all(each.is_up for each in self._ring.cells):
-            self._count("machine lost", took_place=True)
-            cell.lose_machine()
-            if self._chance.random() < 0.3:
-                self._count("disk lost", took_place=True)
-                shutil.rmtree(cell.volumes_directory, ignore_errors=True)
-            self._ring.revive_later(cell, self._chance.choice((3.0, 30.0, 90.0)))
 
 
 class DatabaseStory:
@@ -110,10 +77,21 @@ class DatabaseStory:
         await self.begin()
         end_s = ring.faults_end_s = ring.loop.time() + _FAULTS_S
         users = (self.users.work_until(end_s) for _ in range(_USERS))
-        await asyncio.gather(_DatabaseNemesis(ring).strike_until(end_s, _WEATHER), *users)
-        self._heal()
+        await asyncio.gather(self._inject_faults(end_s), *users)
         await self.finish()
         return ring.loop.time() - end_s
+
+    async def _inject_faults(self, end_s: float) -> None:
+        """Every third seed ends with a new epoch, while users still run their commands."""
+        ring = self.ring
+        faults = asyncio.create_task(DatabaseNemesis(ring).strike_until(end_s, WEATHER))
+        await asyncio.sleep(end_s - ring.loop.time())
+        faults.cancel()
+        self._heal()
+        if int(ring.seed) % 3 == 0:
+            await ring.until(lambda: any(each.leads for each in ring.members), 20.0, 0.5)
+            await ring.until(self._running, 5.0, 0.1)
+            recover_quorum(ring)
 
     def _heal(self) -> None:
         self.ring.note("heal")
