@@ -120,14 +120,23 @@ def _unfinished(database: Database, now: float) -> Alarm | None:
     )
     what += f", and which waits for a user: {operation.problem}" if operation.problem else ""
     fix = "finish it" if operation.problem else "if that command was interrupted, finish it"
-    has_data = database.has_server or database.tools_version  # that is cleared with the volume
-    if operation.kind == _Operation.RESTORE:
-        fix += f", or discard it with `{database_command(database, 'db rm', '--delete-data')}`"
-    elif operation.kind == _Operation.CONVERT and database.replicas == 1:
-        fix += f", or cancel it with `{database_command(database, 'db update', '--replicas=1')}`"
-    elif operation.kind in (*REMOVALS, _Operation.UPDATE, _Operation.IMPORT) and has_data:
-        fix += f", or cancel it with `{database_command(database, 'db create')}`"
+    if command := abandoning_command(database):
+        verb = "discard" if operation.kind == _Operation.RESTORE else "cancel"
+        fix += f", or {verb} it with `{command}`"
     return _warning(database, UNFINISHED, what, fix, finishing_command(database))
+
+
+def abandoning_command(database: Database) -> str:
+    """Return the command that cancels an operation which waits for a user, or ""."""
+    kind = None if is_active(database.operation) else database.operation.kind
+    has_data = database.has_server or database.tools_version  # that is cleared with the volume
+    if kind == _Operation.RESTORE:
+        return database_command(database, "db rm", "--delete-data")
+    if kind == _Operation.CONVERT and database.replicas == 1:
+        return database_command(database, "db update", "--replicas=1")
+    if kind in (*REMOVALS, _Operation.UPDATE, _Operation.IMPORT) and has_data:
+        return database_command(database, "db create")
+    return ""
 
 
 def finishing_command(database: Database) -> str:

@@ -35,19 +35,22 @@ def operation_activity(row: DatabaseSummary) -> str:
 def operation_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str]]:
     if operation := row.current_operation:
         started = f"{operation.by} started it{_ago(operation.since, now)}"
-        yield "operation", f"{operation_label(operation)}. {started}"
+        yield "operation", f"{operation_label(operation)}. {started}{_outlook(operation)}"
         yield "step", operation.step
         yield "progress", "" if operation.progress == operation.problem else operation.progress
         yield "cause", operation.problem
-        if command := operation.cancel_command:
-            yield "next", f"the cluster keeps trying. To cancel the operation: {command}"
-        if command := row.operation_command:
-            # For 0.6 only: its client can still be at work, unless the cluster has named a cause.
-            when = "it waits for a user" if operation.problem else "its client may have been lost"
-            yield "next", f"{when}. To finish the operation: {command}"
+        yield "to finish it", row.operation_command
+        yield "to cancel it", operation.cancel_command
     if last := _failed(row):
         subject = f"the {OPERATION_NOUNS[last.kind]} that {last.by} started"
         yield "last operation", f"{subject} failed{_ago(last.ended_at, now)}: {last.problem}"
+
+
+def _outlook(operation: OperationSummary) -> str:
+    if operation.state is OperationState.WAITING:
+        # For 0.6 only: its client can still be at work, unless the cluster has named a cause.
+        return ". It waits for a user" + ("" if operation.problem else ", or its client is at work")
+    return ". The cluster keeps trying" if operation.state is OperationState.STUCK else ""
 
 
 def _failed(row: DatabaseSummary) -> OperationSummary | None:

@@ -13,11 +13,11 @@ from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.recovery import lost_cell_ids, member_loss
 from diegod.deploy.databases.summary import DatabaseState, DatabaseSummary
 from diegod.engines.builtin import DEFAULT_ENGINE
-from diegod.models.databases.operations import is_active, operation_noun
+from diegod.models.databases.operations import REMOVALS, is_active, operation_noun
 from diegod.models.quantities import age
 from diegod.models.timestamps import seconds
 from diegod.specs.volume_recovery import has_offsite_backup
-from diegod.status.database_notes import is_cancelled_by_deletion
+from diegod.status.database_notes import abandoning_command, is_cancelled_by_deletion
 from diegod.v1.database_pb2 import DatabaseOperation
 from diegod.v1.record_pb2 import Task
 from diegod.v1.volume_pb2 import VolumeStatus
@@ -54,6 +54,9 @@ def of_database(
         return
     if finishing := _finishing(database, recovery):
         yield replace(finishing, title=f"Finish the {operation_noun(operation)}")
+    if operation.kind in REMOVALS and abandoning_command(database.record):
+        title = f"Cancel the {operation_noun(operation)}"
+        yield ActionRequest("db/start", database.name, database.domain, title=title)
     if lost_cell_ids(database) and operation.kind != _Operation.RECOVER:
         yield recovery
     if summary.state is not DatabaseState.INCOMPLETE:

@@ -18,6 +18,7 @@ from diegod.models.replication.directories import is_replicated
 from diegod.specs.databases.credentials import Binding
 from diegod.specs.databases.tool_bundle import plugin_tools_version
 from diegod.status.database_notes import (
+    abandoning_command,
     cancel_hint,
     failover_obstacle,
     finishing_command,
@@ -29,6 +30,7 @@ from diegod.status.volume_alarms import ready_replicas
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.database_pb2 import (
     ActivityReport,
+    Database,
     DatabaseFailover,
     DatabaseOperation,
     DatabaseReport,
@@ -118,7 +120,7 @@ class OperationSummary:
     step: str
     progress: str  # of that step
     problem: str  # why it is stuck, has failed, or waits for a user
-    cancel_command: str  # only for a stuck one
+    cancel_command: str  # for a stuck one, and for some that wait for a user
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -248,7 +250,7 @@ def summary_of(
         extensions=tuple(record.extensions),
         failovers=tuple(map(_primary_change, record.failovers)),
         revision=record.revision,
-        current_operation=_operation(record.operation, cancel_hint(record)),
+        current_operation=_operation(record.operation, _cancel_command(record)),
         last_operation=_operation(record.last_operation),
     )
     if REPOSITORY_KEY in database.secret.keys:
@@ -269,6 +271,11 @@ def summary_of(
     return summary
 
 
+def _cancel_command(record: Database) -> str:
+    is_stuck = record.operation.state == DatabaseOperation.STUCK
+    return cancel_hint(record) if is_stuck else abandoning_command(record)
+
+
 def _operation(operation: DatabaseOperation, cancel_command: str = "") -> OperationSummary | None:
     states = {getattr(DatabaseOperation, each.name): each for each in OperationState}
     if not (kind := operation_name(operation)):
@@ -282,7 +289,7 @@ def _operation(operation: DatabaseOperation, cancel_command: str = "") -> Operat
         step=one_line(operation.step),
         progress=one_line(operation.progress),
         problem=one_line(operation.problem),
-        cancel_command=cancel_command if operation.state == DatabaseOperation.STUCK else "",
+        cancel_command=cancel_command,
     )
 
 

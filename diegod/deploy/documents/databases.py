@@ -12,6 +12,7 @@ from diegod.deploy.databases.watching import require_controller
 from diegod.deploy.events import DocumentStored
 from diegod.engines.builtin import DEFAULT_ENGINE
 from diegod.engines.registry import engine_named, installed_engines, why_missing
+from diegod.models.databases.names import short_command
 from diegod.models.databases.operations import operation_noun
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Problem, Reason
@@ -20,7 +21,7 @@ from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs.databases.engine import unknown_engine
 from diegod.specs.databases.plans import engine_problems, needed_change, plan_database
 from diegod.specs.plan import Action, Plan
-from diegod.status.database_notes import cancel_hint, finishing_command
+from diegod.status.database_notes import cancel_hint
 from diegod.v1.database_pb2 import Database, DatabaseDefinition, DatabaseOperation
 
 if TYPE_CHECKING:
@@ -122,5 +123,5 @@ def _operation_obstacle(record: Database) -> str:
         operation.kind in (_Operation.RESTORE, _Operation.DELETE) and not record.has_server
     )
     if is_unusable and operation.state == _Operation.WAITING:
-        return f"{what} is unfinished. To finish it: {finishing_command(record)}"
+        return f"{what} waits for a user. See: {short_command(record, 'db show')}"
     return ""
