@@ -50,10 +50,17 @@ def test_the_sdk_manages_a_database_from_creation_to_removal(db, sdk, tmp_path):
     assert {each.name: each.apps for each in sdk.db_list()} == {"shop": (), "shop-2": ("sdk-site",)}
 
     changes = {"settings": {"max_connections": 120}, "extensions": ["earthdistance"]}
-    assert sdk.db_update("shop-2", memory=300, **changes).memory_mb == 300
+    known = {"expected_revision": sdk.db_show("shop-2").revision}
+    updated = sdk.db_update("shop-2", memory=300, **changes, **known)
+    assert (updated.memory_mb, updated.last_operation.kind) == (300, "update")
+    for method in (sdk.db_create, sdk.db_update, sdk.db_rotate, sdk.db_recover):
+        with pytest.raises(diegod.sdk.DeployError, match="is at revision"):
+            method("shop-2", **known)
     assert sql("shop-2", "select current_setting('max_connections'), earth()") == "120|6378168\n"
     with pytest.raises(diegod.sdk.DeployError, match="sdk-site"):
         sdk.db_remove("shop-2")
     sdk.db_unbind("shop-2", "sdk-site")
+    with pytest.raises(diegod.sdk.DeployError, match="is at revision"):
+        sdk.db_remove("shop-2", **known)
     sdk.db_remove("shop-2")
     assert sdk.db_show("shop-2").state is diegod.sdk.DatabaseState.REMOVED
