@@ -41,7 +41,8 @@ from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, TaskSchedule, Vo
 def with_databases(view: View, decision: Decision, context: CommandContext) -> Decision:
     match decision:
         case Changed() | RecordsKept():
-            return _late_binding(view, decision) or _with_followed(view, decision, context)
+            refusal = _late_binding(view, decision) if decision.records else None
+            return refusal or _with_followed(view, decision, context)
         case RecordRemoved(record=StoredSecret() as secret) if key := _owner(secret, view):
             record = lookup.stored_database(view, *key)
             return decision._replace(dependents=(record,)) if record else decision

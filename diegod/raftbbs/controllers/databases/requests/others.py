@@ -18,8 +18,10 @@ from diegod.raftbbs.controllers.databases.requests.turns import (
 from diegod.raftbbs.controllers.databases.steps import removal
 from diegod.raftbbs.controllers.databases.steps.programs import running_server
 from diegod.raftbbs.controllers.databases.work import DatabaseWork
+from diegod.raftbbs.core.databases.lookup import database_key
 from diegod.specs.databases.credentials import binding_keys, possible_bindings
 from diegod.specs.databases.definitions import CONSOLE_KEY
+from diegod.status.database_notes import cancel_hint
 from diegod.v1 import database_pb2 as api
 from diegod.v1.database_pb2 import DatabaseOperation
 
@@ -56,7 +58,21 @@ def checked_removal(work: DatabaseWork, request: api.RemoveDatabaseRequest) -> _
         operation.id = active.id
         return None
     yield from removal.require_unbound(work)
+    if request.delete_data:
+        _await_restores(work)
     return started(work, take_turn(work, request.expected_revision))
+
+
+def _await_restores(work: DatabaseWork) -> None:
+    """A restore needs the archive of its source, and the key."""
+    for each in work.state.scan(api.Database, database_key(work.domain, "")):
+        restore = each.operation
+        is_own = (restore.kind, restore.source) == (DatabaseOperation.RESTORE, work.name)
+        if is_own and is_active(restore) and not each.has_server:
+            is_stuck = restore.state == DatabaseOperation.STUCK
+            why = f"{restore.by} is restoring {work.name} as {each.name}"
+            why += f", which is stuck. To cancel that: {cancel_hint(each)}" if is_stuck else ""
+            raise DeployError(Reason.RESOURCE_CONFLICT if is_stuck else Reason.LOCK_COLLISION, why)
 
 
 def checked_lease(work: DatabaseWork, request: api.LeaseDatabaseRequest) -> _Checked:

@@ -111,7 +111,11 @@ def delete_volume(work: DatabaseWork) -> Steps[None]:
 
 
 def remove_secret(work: DatabaseWork) -> Steps[None]:
-    yield from drop_secret(work, work.database.secret_name)
+    while work.database.exists:
+        try:
+            yield from drop_secret(work, work.database.secret_name)
+        except DomainError as error:  # a user's workload refers to it
+            yield blocked(error, is_stuck=True)
 
 
 def discard_unfinished(work: DatabaseWork) -> Steps[None]:

@@ -71,6 +71,8 @@ def start_members(work: DatabaseWork) -> Steps[None]:
     if work.database.parts.has_members:
         if work.database.require_server().instances == 1:
             work.announce("Copying it to two standbys. It accepts writes meanwhile")
+        else:
+            work.announce(f"Updating the members of {work.name}")
         yield from servers.start_server(work, replicas=MEMBERS)
 
 

@@ -45,6 +45,7 @@ def start_new_server(work: DatabaseWork) -> Steps[None]:
         yield from schedule_trial(work, replicas=work.database.record.replicas)
         yield from await_rollout(work, server)
     else:
+        work.announce(f"Starting {work.name}")
         yield from start_server(work, replicas=MEMBERS if _starts_as_members(work) else 1)
 
 
@@ -55,6 +56,8 @@ def _starts_as_members(work: DatabaseWork) -> bool:
 def start_single_server(work: DatabaseWork) -> Steps[None]:
     if not work.database.parts.has_members:
         yield from save_transactions(work)
+        is_new = work.operation.kind == DatabaseOperation.RESTORE
+        work.announce(f"{'Starting' if is_new else 'Updating'} {work.name}")
         yield from start_server(work, replicas=1)
 
 
@@ -62,7 +65,6 @@ def start_server(
     work: DatabaseWork, *, replicas: int, is_first_member: bool = False
 ) -> Steps[None]:
     """Store the server with the requested changes. It retains all others, also concurrent ones."""
-    work.announce(f"{'Updating' if work.database.parts.server else 'Starting'} {work.name}")
     if replicas == MEMBERS and not is_first_member:
         yield from store_certificate(work)
         request = UpdateVolumeRequest(name=work.database.volume_name, replicated_by=work.name)

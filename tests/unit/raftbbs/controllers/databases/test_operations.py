@@ -146,6 +146,19 @@ async def test_a_removal_is_rejected_during_a_deployment_onto_the_database(leade
     assert await leader.record() == before
 
 
+async def test_a_restore_is_joined_by_its_repetition_and_protects_its_source(leader):
+    await leader.add_stopped_shop()
+    restore = {"source": "shop", "definition": {"name": "copy"}, "moment": {"seconds": 1000}}
+    first = await leader.request("Restore", **restore)
+
+    assert (await leader.request("Restore", EVERY, **restore)).id == first.id
+    other = leader.request("Restore", **restore | {"moment": {"seconds": 2000}})
+    assert (await refused(other)).reason is Reason.RESOURCE_CONFLICT
+    error = await refused(leader.request("Remove", delete_data=True))
+    assert (error.reason, "as copy" in error.message) == (Reason.LOCK_COLLISION, True)
+    assert (await leader.record("copy")).operation.state == Operation.RUNNING
+
+
 async def test_a_stuck_deletion_is_reported_rejects_bindings_and_can_be_cancelled(
     leader, monkeypatch
 ):
