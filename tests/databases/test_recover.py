@@ -51,7 +51,7 @@ def test_a_backup_of_a_schedule_is_restored_without_the_client(db):
             assert abandon(db, "shop", "recover", "shop", "--yes").id
             await_success(db, "shop")
             assert rows(db, "shop") == [1]
-            assert "restored on cell-1" in operation_of(db, "shop").messages[-1].text
+            assert "recovered on cell-1" in operation_of(db, "shop").messages[-1].text
 
 
 def test_the_sdk_restores_the_off_site_backup_and_reports_its_age(db, tmp_path):

@@ -4,6 +4,7 @@ from diegod.database_tools.layout import MEMBERS
 from diegod.models.definitions.volume_locations import intact_directories, lost_directories
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
+from diegod.models.timestamps import seconds
 from diegod.raftbbs.controllers.databases.actions import Steps, Wait, call
 from diegod.raftbbs.controllers.databases.steps import refills
 from diegod.raftbbs.controllers.databases.steps.programs import running_server
@@ -69,14 +70,15 @@ def await_servers(work: DatabaseWork) -> Steps[None]:
 def report_result(work: DatabaseWork) -> Steps[None]:
     """A request that only cancels a stuck operation has no other step."""
     cell_id, lost = work.database.parts.cell_id, work.stored.lost_cell_ids
+    folders, since_s = work.database.volume.volume.folders, seconds(work.operation.since)
     if not lost:
         work.note(f"no machine of {work.name} is missing")
     elif _has_members(work):
         work.note(f"database {work.name} has all its members")
-    elif cell_id in lost:
-        work.note(f"database {work.name} is on {cell_id} again")
+    elif cell_id in lost and seconds(folders[0].since) < since_s:
+        work.note(f"{cell_id} has returned with {work.name}, so the backup was not needed")
     else:
-        work.note(f"database {work.name} is restored on {cell_id}")
+        work.note(f"database {work.name} is recovered on {cell_id}")
     yield from ()
 
 
