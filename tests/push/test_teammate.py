@@ -4,13 +4,17 @@ import asyncio
 import json
 import shlex
 import time
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
 import pytest
 
+from diegod.v1.database_pb2 import DatabaseOperation
 from tests.cluster.browser import chromium
+from tests.cluster.waiting import until
 from tests.databases.databases import Databases
+from tests.databases.records import await_success, operation_of
 from tests.ingress.team import ZONE
 from tests.push.packages import add_pypi
 
@@ -66,6 +70,22 @@ def test_a_teammate_runs_an_app_without_the_command_line(cluster, forge, team, g
     finally:
         db.remove_all()
         cluster.dev.run("secret", "rm", "app_notes", "--yes")
+
+
+def test_signing_out_stops_only_the_watching(cluster, team):
+    db, cookie = Databases(cluster), team.cookie({"link": team.link_token("ann")})
+    values = {"database": "kept", "engine": "postgres", "memory": "128"}
+    try:
+        with ThreadPoolExecutor() as pool:
+            pool.submit(team.act, cookie, "db/create", "", "default", **values)
+            until("the request", lambda: operation_of(db, "kept").id, WAIT_S)
+            team.request("/sign-out", cookie, {})
+            assert operation_of(db, "kept").state == DatabaseOperation.RUNNING
+        assert team.request("/session", cookie).status == 401
+        await_success(db, "kept")
+        assert db.sql("kept", "select 1") == "1"
+    finally:
+        db.remove_all()
 
 
 async def submit(tab, button, *texts, **values):
@@ -190,6 +210,8 @@ async def check_reader(tab, team):
         ("app/route", "notes", {"host": "other.localhost"}),
         ("db/restore", "notes-db", {"database": "other", "moment": "", "use": ""}),
         ("db/switch", "notes-db", {"old": "notes-db-2"}),
+        ("db/rotate", "notes-db", {"workload": ""}),
+        ("db/delete", "notes-db", {"revision": "0"}),
     ):
         result = team.act(cookie, action, name, "default", **values)[-1]
         assert "rita (reader in default) is not allowed" in result["error"], action

@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.checks.cluster_support import supported_format
 from diegod.deploy.databases.inspection import with_definition
 from diegod.deploy.databases.records import StoredDatabase, list_databases
@@ -16,17 +16,17 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 
-async def report_outdated_databases(session: Session, client: "Client") -> None:
+async def report_outdated_databases(caller: Caller, client: "Client") -> None:
     """The cluster itself updates the databases of previews."""
     own = (each for each in await list_databases(client) if not each.record.is_preview)
     lines = [_line(await with_definition(client, each)) for each in own]
     if not any(lines):
         return
-    session.say("these databases get the newer tools only from db update, which restarts them:")
+    caller.note("these databases get the newer tools only from db update, which restarts them:")
     for line in filter(None, lines):
-        session.say(f"  {line}")
+        caller.note(f"  {line}")
     if await supported_format(client) < OPERATIONS_FORMAT:  # For 0.6 only
-        session.say("these commands work once every BBS member is upgraded")
+        caller.note("these commands work once every BBS member is upgraded")
 
 
 def _line(database: StoredDatabase) -> str:
