@@ -66,6 +66,7 @@ PLANS: Mapping[int, Sequence[Step]] = {
         *_MEMBERS,
     ),
     DatabaseOperation.ROTATE: (
+        repositories.remove_check,
         rotation.add_interim_roles,
         rotation.switch_to_interim_roles,
         rotation.replace_passwords,
@@ -78,6 +79,7 @@ PLANS: Mapping[int, Sequence[Step]] = {
         recovery.await_servers,
         replication.await_protection,
         recovery.report_result,
+        repositories.remove_check,
     ),
     DatabaseOperation.REMOVE: _REMOVAL,
     DatabaseOperation.DELETE: (*_REMOVAL, removal.delete_volume, LAST_OF_DELETION),

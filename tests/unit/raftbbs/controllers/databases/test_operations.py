@@ -8,6 +8,7 @@ from diegod.engines.registry import engine_named
 from diegod.internal.v1.command_pb2 import StoredDatabaseOperation
 from diegod.models.errors import Reason
 from diegod.raftbbs.controllers.databases import controller, performer
+from diegod.raftbbs.controllers.databases.steps import tasks
 from diegod.raftbbs.controllers.databases.steps.plans import PLANS
 from diegod.specs.databases.descriptions import (
     described_engine,
@@ -182,6 +183,21 @@ async def test_a_stuck_deletion_is_reported_rejects_bindings_and_can_be_cancelle
     await leader.call(ADMIN, "TaskService/Cancel", task_guid="t")
     assert (await leader.request("Await", operation_id=stuck.id)).state == Operation.FAILED
     assert not (await leader.record()).operation.kind
+
+
+async def test_a_cancelled_update_leaves_no_check_of_its_repository(leader, monkeypatch):
+    monkeypatch.setattr(performer, "STUCK_AFTER_S", 0)
+    monkeypatch.setattr(tasks, "is_refused", lambda task: True)  # no brain rejects it here
+    await leader.add_stopped_shop()
+    keys = ["AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=key"]
+    repository = {"address": "s3:https://s3.example.com/backups", "environment": keys}
+    stuck = await leader.ended(await leader.request("Change", repository=repository))
+    assert (stuck.state, len(await secrets(leader))) == (Operation.STUCK, 2)
+
+    assert (await leader.ended(await leader.request("Recover"))).state == Operation.SUCCEEDED
+
+    (reply,) = await leader.call(ADMIN, "TaskService/List")
+    assert (await secrets(leader), reply.tasks) == (["db_shop"], [])
 
 
 @pytest.mark.parametrize(("kind", "remains"), [("DELETE", False), ("ROTATE", True)])
