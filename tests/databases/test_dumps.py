@@ -303,6 +303,7 @@ def test_interrupted_and_concurrent_imports_lose_nothing(db):
     script = b"begin; create table imported (); commit; select 'loaded';" + b"\n" * 8192
     with started(db, "import", "shop", "-", given=script):
         await_session("loaded")
+        until("the progress", lambda: "kB sent" in db.run("show", "shop").out, 30)
     until("the killed client's cleanup", lambda: db.sql("shop", DATABASES) == "app", 90)
     assert db.sql("shop", TABLES) == "0"
 
@@ -321,7 +322,7 @@ def test_interrupted_and_concurrent_imports_lose_nothing(db):
         await_session("connected")
         await_session("loaded")
         with started(db, "import", "shop", "-", given=script) as second:
-            assert any(b"another import" in line for line in second.stderr)
+            assert any(b"is busy with the import" in line for line in second.stderr)
             ended(first).succeeded()
             assert "already has tables" in ended(second).err
     tables = "select relname from pg_stat_user_tables"

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, BinaryIO
 from diegod.database_tools.dump_packing import DIRECTORY_FIX, HEAD_BYTES
 from diegod.database_tools.pipes import frame
 from diegod.database_tools.system import DatabaseToolError
-from diegod.deploy.caller import Caller
 from diegod.deploy.events import UploadProgress
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
@@ -34,7 +33,9 @@ class DumpUpload:
     head: bytes
     total_bytes: int  # 0: unknown
 
-    async def send(self, caller: Caller, program: "RemoteProgram") -> None:
+    async def send(
+        self, report: Callable[[UploadProgress], None], program: "RemoteProgram"
+    ) -> None:
         """Send the dump.
 
         The input stays open afterwards, so the cell still stops the task if the client dies.
@@ -43,11 +44,11 @@ class DumpUpload:
         while chunk:
             await program.write_input(frame(chunk))
             sent += len(chunk)
-            caller.report(UploadProgress(self._progress_text(sent), sent, self.total_bytes))
+            report(UploadProgress(self._progress_text(sent), sent, self.total_bytes))
             chunk = await _read(self.file)
         await program.write_input(frame(b""))
         text = f"{amount(sent)} sent. Building indexes and statistics"
-        caller.report(UploadProgress(text, sent, sent))
+        report(UploadProgress(text, sent, sent))
 
     def _progress_text(self, sent: int) -> str:
         if sent > self.total_bytes:

@@ -27,9 +27,11 @@ from diegod.database_tools.row_security import CHOICE
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task
 from diegod.deploy.databases.dump_upload import DumpUpload, open_dump
+from diegod.deploy.databases.leases import Lease, leased
 from diegod.deploy.databases.operations import DatabaseOptions, create_database, remove_database
 from diegod.deploy.databases.programs import run_in_server, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
+from diegod.deploy.databases.watching import require_controller
 from diegod.deploy.events import UploadProgress
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.waiting.task_follower import TaskFollower, cancel_all
@@ -44,7 +46,7 @@ from diegod.specs.databases.configuration import lost_settings_warning, unknown_
 from diegod.specs.databases.definitions import CONSOLE_KEY, tool_task
 from diegod.specs.databases.tool_bundle import mount_plugin_tools
 from diegod.status.workload_texts import failure_text
-from diegod.v1.database_pb2 import Database
+from diegod.v1.database_pb2 import Database, DatabaseOperation, LeaseDatabaseRequest
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 from diegod.v1.stream_pb2 import LogChunk
@@ -57,6 +59,10 @@ _MEMORY_MB = 256
 _DISK_MB = 64
 #: A task that fails early also breaks the upload. Its own error is awaited for this long.
 _RESULT_TIMEOUT_S = 15
+
+
+class _NothingLoadedError(DeployError):
+    """The import has failed, and the database is unchanged."""
 
 
 @dataclass(frozen=True)
@@ -86,50 +92,62 @@ async def import_dump(
     """
     original = database = _require_import(await find_database(client, name))
     _check_row_security(database, row_security)
+    await require_controller(client)
+    arguments = [str(source) if isinstance(source, Path) else "-"]
+    arguments += ["--only", only] * bool(only)
+    arguments += ["--row-security", row_security] * bool(row_security)
     async with open_dump(
         source, detect_packing if database.engine.tools else detect_format
     ) as upload:
         is_new = False
         if new_name:
             database, is_new = await _find_or_create(caller, client, original, new_name)
-        run = _ImportRun(caller, client, upload)
-        definition = await _import_task(client, database, only)
         # A new database is removed after a failure, and the next one copies the original again.
         update = (original if is_new else database).command("db update")
-        definition.environment_variables.update(
-            {UPDATE_VARIABLE: update, ACCEPTED_VARIABLE: " ".join(database.engine.extensions)}
-        )
-        definition.environment_variables[ROW_SECURITY_VARIABLE] = row_security
-        task = await run.finish(definition)
-    if not task.failed:
-        result = ImportResult(database.name, warnings=(*run.warnings,), **json.loads(task.result))
-        if counts := ", ".join(f"{topic} ({n})" for topic, n in result.skipped.items()):
-            caller.note(f"skipped the statements for: {one_line(counts)}")
-        if REPOSITORY_KEY in {*original.secret.keys} - {*database.secret.keys}:
-            fix = database.command("db update", "--repository", "ADDRESS")
-            caller.warn(
-                f"warning: unlike {name}, {new_name} has only a local repository. Run: {fix}"
-            )
-        if new_name:
-            await _warn_of_lost_settings(caller, client, original, database)
-            caller.note(f"To switch all workloads to {new_name}: {_switch_command(database, name)}")
-        return result
-    if task.exit_status == HAS_TABLES:
-        arguments = [str(source) if isinstance(source, Path) else "-"]
-        arguments += ["--only", only] * bool(only)
-        arguments += ["--row-security", row_security] * bool(row_security)
-        raise await _has_tables_error(client, database, arguments)
-    why = f"the import into {database.name} {failure_text(task, task.definition)}"
+        variables = {UPDATE_VARIABLE: update, ROW_SECURITY_VARIABLE: row_security}
+        request = LeaseDatabaseRequest(domain=database.domain, name=database.name)
+        request.kind = DatabaseOperation.IMPORT
+        try:
+            async with leased(caller, client, request) as lease:
+                database = await find_database(client, database.name)  # it can have been updated
+                definition = await _import_task(client, database, only)
+                definition.environment_variables.update(variables)
+                run = _ImportRun(caller, client, upload, lease)
+                if (task := await run.finish(definition)).exit_status == HAS_TABLES:
+                    raise await _has_tables_error(client, database, arguments)
+                if task.failed:
+                    raise _failure(database, task, last_lines(run.errors))
+        except _NothingLoadedError:
+            if is_new:
+                await _remove_empty(caller, client, database.name)
+            raise
+    result = ImportResult(database.name, warnings=(*run.warnings,), **json.loads(task.result))
+    if counts := ", ".join(f"{topic} ({n})" for topic, n in result.skipped.items()):
+        caller.note(f"skipped the statements for: {one_line(counts)}")
+    if REPOSITORY_KEY in {*original.secret.keys} - {*database.secret.keys}:
+        fix = database.command("db update", "--repository", "ADDRESS")
+        caller.warn(f"warning: unlike {name}, {new_name} has only a local repository. Run: {fix}")
+    if new_name:
+        await _warn_of_lost_settings(caller, client, original, database)
+        caller.note(f"To switch all workloads to {new_name}: {_switch_command(database, name)}")
+    return result
+
+
+def _failure(database: StoredDatabase, task: Task, log: list[str]) -> DeployError:
     if task.exit_status == LOAD_FAILED:
         why = f"the import into {database.name} failed, and changed nothing"
-        if is_new:
-            try:
-                await remove_database(caller, client, database.name, delete_data=True)
-            except DomainError as error:
-                caller.warn(f"the empty database {database.name} remains: {error.message}")
-    elif database.engine.tools:  # only PostgreSQL loads into another database first
+        return _NothingLoadedError(Reason.FAILED, why, log)
+    why = f"the import into {database.name} {failure_text(task, task.definition)}"
+    if database.engine.tools:  # only PostgreSQL loads into another database first
         why += ". The database can have a part of the dump, so import it again"
-    raise DeployError(Reason.FAILED, why, last_lines(run.errors))
+    return DeployError(Reason.FAILED, why, log)
+
+
+async def _remove_empty(caller: Caller, client: "Client", name: str) -> None:
+    try:
+        await remove_database(caller, client, name, delete_data=True)
+    except DomainError as error:
+        caller.warn(f"the empty database {name} remains: {error.message}")
 
 
 async def _warn_of_lost_settings(
@@ -208,6 +226,7 @@ async def _import_task(client: "Client", database: StoredDatabase, only: str) ->
     task.environment_variables.update(
         {host: database.name, "PGUSER": CONSOLE_ROLE, "PGCONNECT_TIMEOUT": "30"}
     )
+    task.environment_variables[ACCEPTED_VARIABLE] = " ".join(database.engine.extensions)
     task.secrets.add(name=database.secret.name, key=CONSOLE_KEY, environment_variable=password)
     cells = await client.cells.list()
     arch = next(each.cell.arch for each in cells if each.cell.cell_id == cell_id)
@@ -247,8 +266,8 @@ async def _has_tables_error(
 class _ImportRun:
     """Runs the task, sends it the dump, and collects its output."""
 
-    def __init__(self, caller: Caller, client: "Client", upload: DumpUpload) -> None:
-        self._caller, self._client, self._upload = caller, client, upload
+    def __init__(self, caller: Caller, client: "Client", upload: DumpUpload, lease: Lease) -> None:
+        self._caller, self._client, self._upload, self._lease = caller, client, upload, lease
         self._started: asyncio.Queue[Task] = asyncio.Queue()
         self._line = b""
         self.warnings: list[str] = []
@@ -291,11 +310,15 @@ class _ImportRun:
                     raise DomainError(Reason.FAILED, why)
 
             receiving = asyncio.create_task(receive())
-            writing = asyncio.create_task(self._upload.send(self._caller, program))
+            writing = asyncio.create_task(self._upload.send(self._report, program))
             try:
                 await asyncio.gather(receiving, writing)
             finally:
                 await cancel_all(receiving, writing)
+
+    def _report(self, progress: UploadProgress) -> None:
+        self._lease.progress = progress.text
+        self._caller.report(progress)
 
     def _write(self, stream: int, data: bytes) -> None:
         if stream == LogChunk.STDERR:
