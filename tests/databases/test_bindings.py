@@ -1,11 +1,14 @@
 """Bindings of apps that use psycopg, SQLAlchemy, redis-py and RQ, with no options."""
 
 import json
+import signal
 
 import pytest
 
 from diegod.models.limits import DATABASE_BINDINGS_MAX
+from tests.cluster.terminal import ended
 from tests.cluster.waiting import until
+from tests.databases.records import kill_at, warnings
 from tests.push.packages import add_pypi
 
 pytestmark = pytest.mark.timeout(1800)
@@ -158,3 +161,109 @@ def test_apps_share_a_database_but_a_preview_does_not(cluster, db):
     taken = [f"role.app_{n}=@{cluster.sources}/wiki/Procfile" for n in range(DATABASE_BINDINGS_MAX)]
     cluster.run("secret", "set", "db_jobs", *taken)
     assert f"already has {DATABASE_BINDINGS_MAX} bindings" in db.attempt("bind", "jobs", "wiki").err
+
+
+class Project:
+    """A static site and a Compose service."""
+
+    def __init__(self, db):
+        self.db, self.cluster, self.version = db, db.cluster, 0
+        self.cluster.write("site", {"index.html": "hello"})
+
+    def up(self):
+        self.version += 1
+        service = {"image": "debian:13-slim", "command": "sleep 999", "stop_grace_period": "0s"}
+        service["environment"] = {"VERSION": str(self.version)}
+        files = {"compose.yaml": json.dumps({"services": {"web": service}})}
+        file = self.cluster.write("project", files) / "compose.yaml"
+        return self.cluster.dev.run("compose", "-f", str(file), "-p", "default", "up", "-d")
+
+    def database(self, workload):
+        """Return the database to which a running instance can log in."""
+        found = self.cluster.run("exec", workload, "printenv", "DATABASE_URL").out.strip()
+        name = found.partition("@")[2].partition(":")[0]
+        self.cluster.run("exec", name, "--", "psql", found, "-c", "select")
+        return name
+
+    def await_definition(self, name):
+        def is_stored():
+            return f"db_{name}_binding" in self.cluster.run("lrp", "show", "web", "-o", "json").out
+
+        until(f"the service's definition with {name}", is_stored, 120)
+
+    def finishing_command(self):
+        until("the lease's expiry", lambda: warnings(self.db, "database_unfinished"), 60)
+        (command,) = warnings(self.db, "database_unfinished")
+        return command
+
+    def check_moved(self, old, new):
+        logins = "select rolname from pg_roles where rolcanlogin and rolname ~ '^(app|write)_'"
+        assert [*map(self.database, ("site", "web"))] == [new, new]
+        assert (self.db.sql(old, logins), warnings(self.db, "database_unfinished")) == ("", [])
+
+
+@pytest.fixture
+def project(db):
+    """Its workloads use the database `one`, and `two` has no bindings."""
+    project = Project(db)
+    for name in ("one", "two"):
+        db.run("create", name, "-m", "128")
+    db.cluster.push("site", "--db", "one")
+    db.run("bind", "one", "lrp:web")
+    project.up().succeeded()
+    yield project
+    db.cluster.run("lrp", "rm", "web")
+    for name in ("one", "two"):
+        db.run("unbind", name, "lrp:web")
+
+
+@pytest.mark.long
+def test_no_workload_returns_after_the_client_of_a_move_is_killed(cluster, db, project):
+    old, new = "one", "two"
+    kill_at(db, "Creating the role write_web", "bind", new, "--from", old)
+    if (done := project.up()).status:  # unless the client has still bound the service
+        assert (done.status, "db bind two --from one" in done.err) == (4, True), done.shown
+    db.run(*project.finishing_command())
+    project.check_moved(old, new)
+
+    for stage in ("Creating the role app_site", "Binding site", "Rolling out", "", "Its secret is"):
+        old, new = new, old
+        if stage:
+            kill_at(db, stage, "bind", new, "--from", old)
+        else:  # during the service's rollout
+            with cluster.dev.terminal.start("db", "bind", new, "--from", old) as command:
+                try:
+                    project.await_definition(new)
+                finally:
+                    command.kill()
+        finishing = project.finishing_command()
+        project.up().succeeded()
+        cluster.push("site")
+        assert [*map(project.database, ("site", "web"))] == [new, new], stage
+        db.run(*finishing)
+        project.check_moved(old, new)
+
+
+@pytest.mark.long
+def test_an_interrupted_switch_survives_a_rotation_and_ends_with_its_lease(cluster, db, project):
+    with cluster.dev.terminal.start("db", "bind", "two", "web", "--replace") as command:
+        try:
+            project.await_definition("two")
+        finally:
+            command.kill()
+    db.run("rotate", "one", "web")
+    rejected = cluster.dev.run("lrp", "rollback", "web", "--to", "1")
+    assert (rejected.status, "from database one" in rejected.err) == (4, True), rejected.shown
+    project.up().succeeded()
+    assert project.database("web") == "two"
+
+    with cluster.dev.terminal.start("db", "bind", "two", "--from", "one") as command:
+        try:
+            assert any(b"Rolling out" in line for line in command.stderr)
+            command.send_signal(signal.SIGSTOP)
+            assert project.finishing_command()[:4] == ["bind", "two", "--from", "one"]
+            db.run("bind", "one", "--from", "two")
+        finally:
+            command.send_signal(signal.SIGCONT)
+        assert ended(command).status
+    project.check_moved("two", "one")

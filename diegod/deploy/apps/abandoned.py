@@ -14,6 +14,7 @@ async def settle_abandoned(app: LockedApp, *, undo: bool) -> None:
     """Complete the rollout, or return to the current release. `undo`: do not try to complete it."""
     app.undone_release = app.lock.app.undone_release
     if (release := app.lock.abandoned_release) is not None:
+        undo = undo and not app.switches_database(release)
         reason = f"{_LOST}, and it was rolled back" if undo else await _await_rollout(app, release)
         await app.lock.finish_release(release.number, failure_reason=reason[:REASON_CHARS_MAX])
         app.current, app.undone_release = (app.current, release.number) if reason else (release, 0)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import deepcopy
 from typing import TYPE_CHECKING
 
-from diegod.deploy.apps.database_roles import roles_for
+from diegod.deploy.apps.database_roles import follow_moves, roles_for
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.apps.releasing import Deployment, copy_of
@@ -58,6 +58,7 @@ async def roll_back(
         deployment = await _rollback(locked, target, current.config)
         for line in rollback_effects(target.config, current.config, deployment.release.config):
             locked.detail(line)
+        await follow_moves(locked, deployment.release.config, creates_roles=False)
         await deployment.deploy(with_release_command=False, allow_5xx=True)
         return await finish_deployment(locked)
 

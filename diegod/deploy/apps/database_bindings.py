@@ -11,8 +11,8 @@ from diegod.deploy.apps.releasing import Deployment, copy_of
 from diegod.deploy.apps.result import DeployedApp, finish_deployment
 from diegod.deploy.apps.rollout import remove_lrp
 from diegod.deploy.caller import Caller
-from diegod.deploy.databases.app_roles import revoke, roles_of
-from diegod.deploy.databases.records import StoredDatabase
+from diegod.deploy.databases.app_roles import grant_role, revoke, roles_of
+from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.apps import bindings
@@ -52,18 +52,22 @@ async def bind_app(
     return await _release(caller, client, app, request.database, change, options)
 
 
+async def prepare_move(caller: Caller, client: "Client", app: str, old: str, new: str) -> bool:
+    """Create the roles with which any deployment can move the app. Return whether it needs any."""
+    async with locked_app(caller, client, app, "db bind") as locked:
+        config = (locked.current or locked.lock.draft_release or Release()).config
+        moving = sorted(x for x in bindings.used_bindings(config, app) if x.database == old)
+        for each in moving:
+            database, role = await find_database(client, new), each._replace(database=new)
+            await grant_role(caller, locked.client, database, role, locked.cause)
+        return bool(moving)
+
+
 async def move_app(
-    caller: Caller, client: "Client", app: str, old: str, new: str, options: BindOptions
+    caller: Caller, client: "Client", app: str, new: str, options: BindOptions
 ) -> None:
-    """Move all variables that come from one database to another, with the same permissions."""
-
-    def change(config: AppConfig) -> None:
-        for each in bindings.used_bindings(config, app):
-            if each.database == old:
-                references = (*config.secrets, *config.build.secrets)
-                bindings.rename_secret(references, each.secret, each._replace(database=new).secret)
-
-    await _release(caller, client, app, new, change, options)
+    """Deploy a release whose only change is that it follows the recorded move, as any would."""
+    await _release(caller, client, app, new, lambda _: None, options)
 
 
 async def _release(

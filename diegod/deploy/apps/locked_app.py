@@ -9,6 +9,7 @@ from diegod.deploy.lookup.selected_domain import FlaggedDomain
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
+from diegod.specs.apps.bindings import switched_databases
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.record_pb2 import DesiredLrp
 
@@ -39,6 +40,11 @@ class LockedApp:
     @property
     def config(self) -> AppConfig | None:
         return self.current.config if self.current else None
+
+    def switches_database(self, release: Release) -> bool:
+        """Whether undoing this release's rollout would return the app to an old database."""
+        present = (self.config or AppConfig()).secrets
+        return bool(switched_databases(present, release.config.secrets, self.name))
 
     def require_release(self) -> Release:
         if self.current is None:

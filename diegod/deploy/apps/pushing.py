@@ -10,7 +10,7 @@ from diegod.client import Client
 from diegod.deploy.apps.builder_grant import GrantConsent, offer_builder, require_builder
 from diegod.deploy.apps.building import build_app, wait_for_second_copy
 from diegod.deploy.apps.database_requests import existing_databases, requested_bindings
-from diegod.deploy.apps.database_roles import roles_for
+from diegod.deploy.apps.database_roles import follow_moves, roles_for
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.apps.originals import as_copy, find_original, protection_notes
@@ -95,6 +95,7 @@ async def push_app(
         _check_web_remains(app, prepared.config, options)
         if app.current is None:  # a preview expires even if its push fails
             await _set_expiry(app, options)
+        await follow_moves(app, prepared.config, creates_roles=options.manages_roles)
         _describe(app, target, prepared)
         if options.commit:
             await client.git.review(prepared.config)

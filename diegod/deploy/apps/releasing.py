@@ -104,7 +104,8 @@ class Deployment:
             # The LRPs can change during the release command.
             present = await replace(app, client=cached).lrps()
             definitions = await self._definitions(cached, present)
-        await roll_out(app, definitions, present, must_work=release.HasField("rollout_check"))
+        must_work, is_lasting = release.HasField("rollout_check"), app.switches_database(release)
+        await roll_out(app, definitions, present, must_work=must_work, is_lasting=is_lasting)
 
     @asynccontextmanager
     async def recorded(self) -> AsyncIterator[None]:

@@ -42,11 +42,13 @@ async def roll_out(
     before: Mapping[str, DesiredLrp],
     *,
     must_work: bool,
+    is_lasting: bool,
 ) -> None:
     """Roll out the definitions.
 
     `before` has the app's LRPs by name. Those without a definition are removed at the end. With
-    `must_work`, the start page must respond with a status below 500.
+    `must_work`, the start page must respond with a status below 500. With `is_lasting`, the cluster
+    continues the rollout after an interruption.
     """
     if app.current is None and app.lock.draft_release and app.lock.draft_release.image:
         for lrp in (each for each in before.values() if each.stopped):  # of a failed first push
@@ -54,8 +56,8 @@ async def roll_out(
         before = {name: lrp for name, lrp in before.items() if not lrp.stopped}
     app.is_changing = True
     attempted: list[str] = []
+    stored: list[DesiredLrp] = []
     try:
-        stored = []
         for each in definitions:
             attempted.append(name_of(each))
             stored.append(await store_lrp(app, each))
@@ -67,8 +69,11 @@ async def roll_out(
         await wait_for_lrps(app, stored, before=before, must_work=must_work)
         if must_work:
             await _check_start_page(app, stored[0])
-    except (DomainError, asyncio.CancelledError):
-        await _restore(app, attempted, before)
+    except (DomainError, asyncio.CancelledError) as error:
+        if is_lasting and len(stored) == len(definitions) and not isinstance(error, DomainError):
+            app.detail("The cluster continues the rollout, because it switches to another database")
+        else:
+            await _restore(app, attempted, before)
         raise
     for name in sorted(before.keys() - attempted):
         app.detail(f"removing {name}, which is not in this release")

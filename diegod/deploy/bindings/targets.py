@@ -5,11 +5,17 @@ from typing import TYPE_CHECKING
 from diegod.database_tools.layout import READER_PREFIX
 from diegod.deploy.apps.database_bindings import BindOptions, bind_app, unbind_app
 from diegod.deploy.apps.result import DeployedApp
-from diegod.deploy.bindings.workloads import bind_workloads, change_workloads, stored_workloads
+from diegod.deploy.bindings.workloads import (
+    bind_workloads,
+    change_workloads,
+    forget_replaced,
+    stored_workloads,
+)
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.app_roles import revoke, roles_of
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.lookup.workloads import or_none
+from diegod.models.databases.moves import unfinished_move_text, unfinished_moves
 from diegod.models.databases.names import WRITER_PREFIX
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
@@ -19,7 +25,7 @@ from diegod.models.validation import field_rules
 from diegod.specs.apps.bindings import BindingRequest, scheme_problem, variable_problem
 from diegod.specs.databases.binding_values import url_key
 from diegod.specs.databases.credentials import Binding
-from diegod.specs.databases.named_bindings import remove_references
+from diegod.specs.databases.named_bindings import Bindable, remove_references, set_bound_variables
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -34,6 +40,9 @@ async def bind_database(
     """Bind a database. Return the app if it has a new release."""
     database = await find_database(client, name)
     engine, workload = database.engine, name_in(target)
+    if new := unfinished_moves(await client.databases.list(domain=database.domain)).get(name):
+        why = f"{name} is not bound, because {unfinished_move_text(database.domain, name, new)}"
+        raise DeployError(Reason.RESOURCE_CONFLICT, why)
     if await _is_app(client, database, target):
         request = BindingRequest(
             name, options.variable, "", engine, options.is_read_only, scheme=options.scheme
@@ -72,7 +81,15 @@ async def unbind_database(
     workloads = await stored_workloads(client, database.domain, workload)
     if not (bindings or workloads):
         raise _not_found(database, target)
-    await change_workloads(caller, client, workloads, lambda x: remove_references(x, bindings))
+    await forget_replaced(client, database.domain, workload)  # it must not return to those
+    removed = {each.secret for each in bindings}
+    others = [x for x in await client.secrets.list(domain=database.domain) if x.name not in removed]
+
+    def change(definition: Bindable) -> None:
+        remove_references(definition, bindings)
+        set_bound_variables(definition, others)
+
+    await change_workloads(caller, client, workloads, change)
     for each in bindings:
         await revoke(client, database, each)
     disabled = f"the role of {workload} in database {name} is disabled"

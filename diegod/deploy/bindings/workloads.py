@@ -1,13 +1,13 @@
 """Binds a database to an LRP, a Compose service, a task or a schedule."""
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from copy import deepcopy
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
-from diegod.deploy.databases.app_roles import grant_role, try_revoke
-from diegod.deploy.databases.bound_apps import binding_secret_keys
-from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.databases.app_roles import grant_role, revoke_unused
+from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.documents.kinds import apply_one
 from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.deploy_errors import DeployError
@@ -16,15 +16,23 @@ from diegod.models.network.workload_names import name_of
 from diegod.specs.apps.bindings import own_variables_note
 from diegod.specs.databases import named_bindings
 from diegod.specs.databases.binding_values import OTHER_SCHEMES, url_key, variable_groups
-from diegod.specs.databases.credentials import Binding
+from diegod.specs.databases.credentials import Binding, binding_of
 from diegod.specs.databases.named_bindings import (
+    RANK_KEY,
     VARIABLE_KEY,
     Bindable,
     bound_variables,
+    rank_of,
+    replaced_variables,
     scheme_in,
     scheme_key,
+    secrets_of,
+    variables_of,
 )
 from diegod.status.database_reachability import tunnel_warning
+from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.record_pb2 import Rollout
+from diegod.v1.secret_pb2 import Secret
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -56,12 +64,21 @@ async def change_workloads(
     workloads: Sequence[Bindable],
     change: Callable[[Bindable], None],
 ) -> None:
-    """Store the definitions that `change` changes in place, and wait for their rollouts."""
+    """Store the definitions that `change` changes in place, and wait for their rollouts.
+
+    An interrupted command can have started one of those rollouts.
+    """
     lrps = []
     for each in workloads:
         change(new := deepcopy(each))
         if new != each and (lrp := await apply_one(caller, client, new, CAUSE)):
             lrps.append(lrp)
+        elif isinstance(each, LrpDefinition):
+            lrp = (await client.lrps.get(each.process_guid)).desired_lrp
+            if not lrp.stopped and (
+                lrp.rollout.state == Rollout.ROLLING or lrp.HasField("waiting")
+            ):
+                lrps.append(lrp)
     await wait_for_workloads(caller, client, lrps)
 
 
@@ -75,7 +92,11 @@ async def bind_workloads(
     replace: bool,
     scheme: str,
 ) -> list[str]:
-    """Bind a name, update its workloads, and return the variables. A failure binds nothing."""
+    """Bind a name, update its workloads, and return the variables.
+
+    The binding is recorded first, so that a deployment retains it after an interruption. If the
+    workloads are rolled back, it is removed again.
+    """
     name, domain = binding.name, database.domain
     workloads = await stored_workloads(client, domain, name)
     secrets = await client.secrets.list(domain=domain)
@@ -108,42 +129,84 @@ async def bind_workloads(
     await grant_role(caller, client, database, binding, CAUSE, [*map(url_key, schemes.values())])
     if why := tunnel_warning(database.name, database.cell_id, await client.network()):
         caller.warn(f"warning: {why}")
-    keys = [
-        *engine.binding_values(database.name, binding.role, ""),
-        scheme_key(schemes.get(variable, ""), variable),
-    ]
+    before = await record_variables(client, domain, binding, variables, schemes)
+    secrets = await client.secrets.list(domain=domain)
 
     def change(definition: Bindable) -> None:
-        for each in variables:
-            named_bindings.set_variable(definition, each, binding, keys)
+        named_bindings.set_bound_variables(definition, secrets)
 
     try:
-        await change_workloads(caller, client, workloads, change)
+        await change_workloads(caller, client, await stored_workloads(client, domain, name), change)
     except DomainError:
-        if binding not in bound.values():
-            await try_revoke(caller, client, database, binding)
+        with suppress(DomainError):
+            await _undo(caller, client, before, change)
         raise
-    await record_variables(client, database, binding, variables, schemes)
-    for old in {bound[each] for each in variables if each in bound} - {binding}:
-        replaced = [VARIABLE_KEY + each for each in variables if bound.get(each) == old]
-        await client.secrets.set(old.secret, {}, domain=domain, removed_keys=replaced, cause=CAUSE)
-        if [*bound.values()].count(old) == len(replaced):
-            await try_revoke(caller, client, await find_database(client, old.database), old)
+    await forget_replaced(client, domain, name)
+    await revoke_unused(caller, client, domain, name)
     return variables
+
+
+async def _undo(
+    caller: Caller, client: "Client", before: Secret, change: Callable[[Bindable], None]
+) -> None:
+    """Restore the keys of a binding's secret after a failure, unless a workload has the change."""
+    binding, domain = binding_of(before.name), before.domain
+    for each in await stored_workloads(client, domain, binding.name):
+        change(new := deepcopy(each))
+        if new == each:
+            caller.note(f"{binding.name} stays bound to {binding.database}")
+            return
+    present = (await client.secrets.versions(before.name, domain=domain))[0]
+    old, now = {*before.keys}, {*present.keys}
+    await _set_markers(client, present, old - now, now - old)
+    await revoke_unused(caller, client, domain, binding.name)
+
+
+async def forget_replaced(client: "Client", domain: str, name: str) -> None:
+    """Remove each variable from the secrets that no longer provide it to this name."""
+    secrets = await client.secrets.list(domain=domain)
+    for each in secrets_of(secrets, name):
+        replaced = {VARIABLE_KEY + x for x in replaced_variables(secrets, each)}
+        await _set_markers(client, each, set(), replaced)
 
 
 async def record_variables(
     client: "Client",
-    database: StoredDatabase,
+    domain: str,
     binding: Binding,
     variables: Sequence[str],
     schemes: Mapping[str, str],
+) -> Secret:
+    """Take the variables from any other binding, with one write. Return the secret before it.
+
+    `schemes` has the chosen scheme of some variables. The others get the default.
+    """
+    secrets = secrets_of(await client.secrets.list(domain=domain), binding.name)
+    own = next((each for each in secrets if each.name == binding.secret), None)
+    if own is None:
+        why = f"{binding.name} was unbound from {binding.database} meanwhile"
+        raise DeployError(Reason.RESOURCE_CONFLICT, why)
+    added = {VARIABLE_KEY + each for each in variables}
+    added |= {scheme_key(scheme, name) for name, scheme in schemes.items() if scheme}
+    removed = {scheme_key(x, name) for x in OTHER_SCHEMES.values() for name in variables}
+    if any(each != own and {*variables} & {*variables_of(each)} for each in secrets):
+        added.add(f"{RANK_KEY}{rank_of(secrets[-1]) + 1}")
+        removed.add(f"{RANK_KEY}{rank_of(own)}")
+    removed.update(VARIABLE_KEY + each for each in replaced_variables(secrets, own))
+    await _set_markers(client, own, added, (removed - added) & {*own.keys})
+    return own
+
+
+async def _set_markers(
+    client: "Client", secret: Secret, added: set[str], removed: set[str]
 ) -> None:
-    """`schemes` has the chosen scheme of some variables. The others get the default."""
-    chosen = {scheme_key(scheme, name) for name, scheme in schemes.items() if scheme}
-    possible = {scheme_key(x, name) for x in OTHER_SCHEMES.values() for name in variables}
-    unused = sorted((possible - chosen) & {*await binding_secret_keys(client, database, binding)})
-    values = dict.fromkeys((*(VARIABLE_KEY + each for each in variables), *chosen), b"1")
-    await client.secrets.set(
-        binding.secret, values, domain=database.domain, removed_keys=unused, cause=CAUSE
-    )
+    """Change the keys that have no value of their own, unless the secret has changed."""
+    if added or removed:
+        await client.secrets.set(
+            secret.name,
+            dict.fromkeys(added, b"1"),
+            domain=secret.domain,
+            removed_keys=sorted(removed),
+            expected_version=secret.version,
+            cause=CAUSE,
+        )

@@ -16,6 +16,7 @@ from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.apps import usable_release
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models import limits
+from diegod.models.databases.moves import unfinished_moves
 from diegod.models.databases.servers import tool_command
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
@@ -94,7 +95,10 @@ async def _revoke_removed_apps(caller: Caller, client: "Client", database: Store
 
 
 async def revoke_unused(caller: Caller, client: "Client", domain: str, app: str) -> None:
-    """Disable the roles that an app's release does not use. A failure is only a warning."""
+    """Disable the roles of a name that neither its app nor its variables use, or are moving to.
+
+    A failure is only a warning.
+    """
     try:
         found = await or_none(client.apps.get(app, domain=domain))
         databases = await list_databases(client, domain)
@@ -104,6 +108,8 @@ async def revoke_unused(caller: Caller, client: "Client", domain: str, app: str)
         return
     used = {*bound_variables(secrets, app).values()}
     used.update(used_bindings(usable_release(found).config, app) if found else ())
+    moves = unfinished_moves([each.record for each in databases])
+    used |= {x._replace(database=moves[x.database]) for x in used if x.database in moves}
     for database in databases:
         for each in sorted({*roles_of(database, app)} - used):
             await try_revoke(caller, client, database, each)

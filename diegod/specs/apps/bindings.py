@@ -72,6 +72,14 @@ def app_bindings(config: AppConfig, app: str) -> dict[str, list[str]]:
     return found
 
 
+def switched_databases(
+    before: Iterable[SecretReference], after: Iterable[SecretReference], name: str
+) -> dict[str, tuple[str, str]]:
+    """Return the old and the new database of each variable or file whose database has changed."""
+    old, new = ({secret_target(x): bound_database(x, name) for x in y} for y in (before, after))
+    return {x: (old[x], new[x]) for x in old if old[x] and new.get(x) and old[x] != new[x]}
+
+
 def with_databases(config: AppConfig, app: str) -> BuildConfig:
     """Return the build's settings, with the app's bindings if an operator has requested them."""
     build = BuildConfig()

@@ -26,6 +26,8 @@ from diegod.v1.secret_pb2 import Secret
 VARIABLE_KEY = "as."
 #: The same, followed by SCHEME.VARIABLE, if the variable's URL has a chosen scheme.
 _SCHEME_KEY = "scheme."
+#: Followed by a number. If two secrets of a name list a variable, the higher number has it.
+RANK_KEY = "rank."
 Bindable = LrpDefinition | TaskDefinition | TaskScheduleDefinition
 
 
@@ -44,11 +46,29 @@ def scheme_key(scheme: str, variable: str) -> str:
     return f"{_SCHEME_KEY}{scheme}.{variable}"
 
 
-def bound_variables(secrets: Iterable[Secret], name: str) -> dict[str, Binding]:
-    """Return the binding of each variable. After an interrupted replacement, the newer applies."""
+def secrets_of(secrets: Iterable[Secret], name: str) -> list[Secret]:
+    """Return the secrets of a name's bindings. A later one has replaced an earlier one."""
     own = (each for each in secrets if binding_of(each.name).name == name)
-    ordered = sorted(own, key=lambda each: each.since.ToNanoseconds())
-    return {x: binding_of(each.name) for each in ordered for x in variables_of(each)}
+    return sorted(own, key=lambda each: (rank_of(each), each.since.ToNanoseconds()))
+
+
+def rank_of(secret: Secret) -> int:
+    """Unlike a secret's time, its rank does not change with its password."""
+    ranks = (each.removeprefix(RANK_KEY) for each in secret.keys if each.startswith(RANK_KEY))
+    return max((int(each) for each in ranks if each.isdecimal()), default=0)
+
+
+def bound_variables(secrets: Iterable[Secret], name: str) -> dict[str, Binding]:
+    """Return the binding of each variable."""
+    own = secrets_of(secrets, name)
+    return {x: binding_of(each.name) for each in own for x in variables_of(each)}
+
+
+def replaced_variables(secrets: Iterable[Secret], secret: Secret) -> list[str]:
+    """Return the variables that a secret still lists, although another binding has them."""
+    binding = binding_of(secret.name)
+    bound = bound_variables(secrets, binding.name)
+    return [each for each in variables_of(secret) if bound[each] != binding]
 
 
 def containers_of(definition: Bindable) -> list[LrpDefinition | TaskDefinition]:
@@ -80,6 +100,13 @@ def set_variable(
         reference = present[0] if present else work.secrets.add(environment_variable=variable)
         reference.name, reference.key = binding.secret, key
         work.secrets.sort(key=_order)
+
+
+def set_bound_variables(definition: Bindable, secrets: Collection[Secret], name: str = "") -> None:
+    """Give a definition the variables that are bound to its name, or to `name`."""
+    for variable, binding in bound_variables(secrets, name or ref_of(definition)[1]).items():
+        keys = next(each.keys for each in secrets if each.name == binding.secret)
+        set_variable(definition, variable, binding, keys)
 
 
 def _order(reference: SecretReference) -> str:

@@ -17,10 +17,12 @@ from diegod.raftbbs.api.git.credentials import GitScope
 from diegod.raftbbs.api.git.jobs import deployment_job, usable_config
 from diegod.raftbbs.api.git.preview_protection import preview_limit, restrict_preview
 from diegod.raftbbs.api.member_handle import invalid
+from diegod.raftbbs.api.workloads.binding_checks import moves_in
 from diegod.raftbbs.api.workloads.lrps import latest_definition
 from diegod.raftbbs.core.apps import records
 from diegod.raftbbs.core.resources.owners import catch_all_ports, foreign_owner
 from diegod.raftbbs.store.state import StateView
+from diegod.specs.apps.bindings import used_bindings
 from diegod.specs.apps.copy_access import is_named
 from diegod.specs.git.allowed_fields import denied_lrp_fields, denied_task_fields
 from diegod.specs.git.attachments import (
@@ -111,6 +113,9 @@ class AppLimits:
         )
         databases = (each.partition(":")[0].partition("=")[0] for each in flags.databases)
         found.update(f"secret {binding_secret(each, name)}" for each in databases)
+        moves = moves_in(self.state, self.app.domain)  # an operator has requested these
+        for each in (x for x in used_bindings(self._config, name) if x.database in moves):
+            found.add(f"secret {each._replace(database=moves[each.database]).secret}")
         web = self._running.get(name, LrpDefinition())
         routes = [*(web.routes.http or self._removed.get(name, web).routes.http)]
         if self.scope.is_preview:  # `check_lrp` adds the protection

@@ -33,10 +33,12 @@ from diegod.raftbbs.api.member_handle import (
     unhurried,
 )
 from diegod.raftbbs.api.resources.images import ImageNames
+from diegod.raftbbs.api.workloads.binding_checks import check_new_bindings, check_rollback
 from diegod.raftbbs.api.workloads.instance_queries import candidate_instances
 from diegod.raftbbs.api.workloads.naming import check_support, desire_by_name
 from diegod.raftbbs.api.workloads.restrictions import restrict
 from diegod.raftbbs.api.workloads.route_admission import traffic_problems
+from diegod.raftbbs.core.lrps.control import requested_version
 from diegod.raftbbs.core.lrps.versions import history
 from diegod.raftbbs.core.resources.scoped_names import lrp_in
 from diegod.raftbbs.store.state import StateView
@@ -44,7 +46,7 @@ from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.v1 import lrp_pb2 as api
 from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
+from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, LrpVersion
 
 _SERVICE = "diegod.v1.LrpService"
 
@@ -93,6 +95,8 @@ class LrpService:
         with self._handle.state() as state:
             present = value_of(before, "priority") if stored else 0
             restrict(state, caller, request.definition, row.needs, present)
+            if not request.app_lock_token:  # a move waits for that deployment
+                check_new_bindings(state, before, request.definition)
         if in_place is not None:
             encoded = _encoded(in_place)[1]
         desire = c.DesireLrp(
@@ -136,6 +140,9 @@ class LrpService:
     ) -> api.ControlLrpReply:
         if problems := [*_control_problems(request)]:
             raise invalid(problems)
+        # The holder of an app's lock only undoes its own rollout.
+        if request.verb == request.ROLLBACK and not request.app_lock_token:
+            await self._check_rollback(request)
         control = c.ControlLrp(
             process_guid=request.process_guid,
             verb=request.verb,
@@ -147,6 +154,19 @@ class LrpService:
         reply = api.ControlLrpReply(unchanged=outcome.unchanged)
         reply.desired_lrp.CopyFrom(outcome.desired_lrp)
         return reply
+
+    async def _check_rollback(self, request: api.ControlLrpRequest) -> None:
+        """The command reports a missing LRP or version."""
+        await self._handle.read(stale=False)
+        with self._handle.state() as state:
+            row = state.desired_lrp(request.process_guid)
+            if row is None or (row.HasField("waiting") and not request.to_version):
+                return
+            target = requested_version(row, history(state, row), request.to_version)
+            revision = row.definition_revision
+            if isinstance(target, LrpVersion) and target.definition_revision != revision:
+                target.definition.CopyFrom(_definition(state, row, target.definition_revision))
+                check_rollback(state, _definition(state, row, revision), target)
 
     async def move_routes(
         self, request: api.MoveRoutesRequest, caller: Principal

@@ -131,7 +131,7 @@ def _roll_back(asked: _ControlRequest) -> Decision:
     desired.ClearField("waiting")
     if had_waiting and asked.to_version in (0, desired.version):
         return changed(desired, versions=versions.updated_current_version(asked.view, desired))
-    target = _target(desired, past, asked.to_version)
+    target = requested_version(desired, past, asked.to_version)
     if isinstance(target, Refused):
         return target
     if target.definition_revision == desired.definition_revision:
@@ -154,7 +154,9 @@ def _roll_back(asked: _ControlRequest) -> Decision:
     return changed(desired, versions=entries)
 
 
-def _target(desired: DesiredLrp, past: list[LrpVersion], to_version: int) -> LrpVersion | Refused:
+def requested_version(
+    desired: DesiredLrp, past: list[LrpVersion], to_version: int
+) -> LrpVersion | Refused:
     """Return the rollback's target: the requested version, or the last other stable one."""
     for each in reversed(past):
         if to_version and each.version == to_version:

@@ -2,11 +2,13 @@
 
 from diegod.database_tools.layout import INTERIM_MARK
 from diegod.internal.v1.command_pb2 import StartDatabaseOperation
+from diegod.models.databases.moves import unfinished_move_text
 from diegod.models.databases.operations import LEASED, is_active
 from diegod.models.databases.records import not_running, require_roles_tools
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
+from diegod.raftbbs.api.workloads.binding_checks import moves_in
 from diegod.raftbbs.controllers.databases.actions import Steps
 from diegod.raftbbs.controllers.databases.requests import options
 from diegod.raftbbs.controllers.databases.requests.turns import (
@@ -58,6 +60,10 @@ def checked_removal(work: DatabaseWork, request: api.RemoveDatabaseRequest) -> _
         operation.id = active.id
         return None
     yield from removal.require_unbound(work)
+    for source, target in moves_in(work.state, work.domain).items():
+        if target == work.name:
+            why = unfinished_move_text(work.domain, source, target)
+            raise DeployError(Reason.RESOURCE_CONFLICT, f"{target} is not removed, because {why}")
     if request.delete_data:
         _await_restores(work)
     return started(work, take_turn(work, request.expected_revision))

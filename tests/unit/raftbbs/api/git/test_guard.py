@@ -56,6 +56,31 @@ async def attached(shop):
     return shop
 
 
+async def test_a_binding_can_follow_only_the_move_that_an_operator_has_started(shop):
+    def bound(name):
+        url = {"name": f"db_{name}_binding_shop", "key": "url", "environment_variable": "URL"}
+        return {"secrets": [url]}
+
+    for name in ("one", "two", "three"):
+        for secret, key in (
+            (f"db_{name}", POSTGRES.data_format),
+            (f"db_{name}_binding_shop", "url"),
+        ):
+            values = {key: b"1"}
+            await shop.call(ADMIN, "SecretService/Set", domain="shop", name=secret, values=values)
+    lock = {"token": (await shop.call(ADMIN, "AppService/Lock", **SHOP_APP)).app.lock.token}
+    await shop.call(ADMIN, "AppService/Update", **SHOP_APP, **lock, draft_config=bound("one"))
+    await shop.call(ADMIN, "AppService/Unlock", **SHOP_APP, **lock)
+    for name in ("one", "two"):
+        move = {"kind": "MOVE", "source": "one", "target": "two"}
+        lease = {"stored": {"domain": "shop", "name": name, "operation": move}}
+        await shop.bbs.done(ADMIN, start_database_operation=lease)
+
+    task, token = await shop.deployment()
+    assert await is_denied(shop.desire(task, token, web(**bound("three"))))
+    await shop.desire(task, token, web(**bound("two")))
+
+
 async def test_an_lrp_gets_only_what_is_attached(attached):
     task, token = await attached.deployment()
     for fields in [
