@@ -47,6 +47,10 @@ def binding_secret(database: str, app: str) -> str:
     return f"{PREFIX}{database}_binding_{app}"
 
 
+def is_binding_secret(secret: str) -> bool:
+    return re.fullmatch(binding_secret("[^_]+", ".+"), secret) is not None
+
+
 def trial_name(domain: str, name: str) -> str:
     """Return the name of the schedule of a database's trial restores."""
     return f"{TRIAL_PREFIX}{volume_name(domain, name)}"

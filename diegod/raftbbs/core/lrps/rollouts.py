@@ -5,6 +5,7 @@ from typing import TypeAlias
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
+from diegod.models.databases.names import is_binding_secret
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import rollout_lifecycle
 from diegod.models.lifecycle.canaries import revision_with_share
@@ -12,11 +13,12 @@ from diegod.models.lifecycle.standbys import STANDBYS
 from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.decision import Decision, Refused, changed
+from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.guards import not_found, stale_row
 from diegod.raftbbs.core.lrps import routes, versions
 from diegod.raftbbs.core.lrps.desired import being_removed
 from diegod.raftbbs.core.view import CommandContext, View
-from diegod.v1.definition_pb2 import UpdatePolicy
+from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
 from diegod.v1.record_pb2 import DesiredLrp, LrpVersion, Rollout
 
 _STATE_NAME = Rollout.State.Name
@@ -34,7 +36,22 @@ def finish(view: View, command: c.FinishRollout, context: CommandContext) -> Dec
     desired.rollout.state = Rollout.DONE
     set_stamp(desired.rollout.finished_at, context.at_ns)
     desired.rollout.stable_definition_revision = desired.definition_revision
+    # For 0.6 only: the check of the format. Its members retain the rollback target.
+    if view.cluster_format() >= FORMAT_8 and _has_left_binding(view, desired):
+        desired.rollout.way_back_revision = 0
     return changed(desired, versions=versions.with_outcome(past, desired, LrpVersion.STABLE))
+
+
+def _has_left_binding(view: View, desired: DesiredLrp) -> bool:
+    """Whether a rollback would return to a database whose role is about to be disabled."""
+
+    def bindings(revision: int) -> set[str]:
+        encoded = view.lrp_definition(desired.process_guid, revision) or b""
+        secrets = LrpDefinition.FromString(encoded).secrets
+        return {each.name for each in secrets if is_binding_secret(each.name)}
+
+    earlier = bindings(desired.rollout.way_back_revision)
+    return bool(earlier and earlier - bindings(desired.definition_revision))
 
 
 def await_promotion(view: View, command: c.AwaitPromotion, context: CommandContext) -> Decision:
