@@ -18,7 +18,7 @@ SPECS = """
 kind: lrp
 name: web
 rootfs: preloaded:busybox
-action: {run: {path: sh, args: [-ec, "nc -z shop.internal 5432; exec sleep 999"]}}
+action: {run: {path: sh, args: [-ec, "nc shop.internal 5432 </dev/null; exec sleep 999"]}}
 ---
 kind: database
 name: shop
