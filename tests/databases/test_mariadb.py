@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.cluster.waiting import until
+from tests.databases.records import kill_at
 from tests.databases.shop_dumps import DUMPS, check_shop, rows
 from tests.push.packages import add_npm
 from tests.push.request_loop import no_failed_request
@@ -114,14 +115,15 @@ def test_a_failed_import_leaves_an_empty_database(db):
         assert is_empty(db)
 
     # The cell kills the container of a client that exits, so the server empties the database.
-    start = db.cluster.dev.terminal.start
+    start, second = db.cluster.dev.terminal.start, db.cluster.sources / "second.sql"
+    second.write_bytes(MYSQL_8)
     for is_repeated_immediately in (False, True):
         with start("db", "import", "shop", "-", stdin=subprocess.PIPE) as first:
             try:
                 first.stdin.write(MYSQL_8 + b"do sleep(600); create table late (a int);\n")
                 first.stdin.close()
                 until("it waits", lambda: "sleep(600)" in rows(db, "shop", "show processlist"), 60)
-                assert "another import" in db.attempt("import", "shop", "-", given=MYSQL_8).err
+                kill_at(db, "is busy with the import", "import", "shop", str(second))
                 check_shop(db, "shop")
             finally:
                 first.terminate()
