@@ -8,7 +8,7 @@ import pytest
 
 from tests.cluster.waiting import until
 from tests.databases.desktop import connected, query
-from tests.databases.records import kill_at, warnings
+from tests.databases.records import await_success, kill_at, warnings
 from tests.databases.recovery import in_volume
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.timeout(900)]
@@ -177,8 +177,7 @@ def test_bindings_of_other_workloads_last_rotate_and_move(db, earlier_db, worklo
         assert session.stdout.readline()
         kill_at(db, "Replacing the passwords", "rotate", "one")
         old.append(variable(db, "site"))
-        (finishing,) = warnings(db, "database_unfinished")
-        db.run(*finishing)
+        await_success(db, "one")
         assert session.wait(30) != 0
     assert db.sql("one", "select count(*) from pg_roles where rolname like '%interim%'") == "0"
     assert not warnings(db, "database_unfinished")

@@ -212,9 +212,9 @@ def project(db):
     db.run("bind", "one", "lrp:web")
     project.up().succeeded()
     yield project
-    db.cluster.run("lrp", "rm", "web")
     for name in ("one", "two"):
-        db.run("unbind", name, "lrp:web")
+        db.run("unbind", name, "web")
+    db.cluster.run("lrp", "rm", "web")
 
 
 @pytest.mark.long

@@ -303,7 +303,7 @@ def test_interrupted_and_concurrent_imports_lose_nothing(db):
     script = b"begin; create table imported (); commit; select 'loaded';" + b"\n" * 8192
     with started(db, "import", "shop", "-", given=script):
         await_session("loaded")
-        until("the progress", lambda: "kB sent" in db.run("show", "shop").out, 30)
+        until("the progress", lambda: "KB sent" in db.run("show", "shop").out, 30)
     until("the killed client's cleanup", lambda: db.sql("shop", DATABASES) == "app", 90)
     assert db.sql("shop", TABLES) == "0"
 
