@@ -13,8 +13,9 @@ import yaml
 from diegod.database_tools import pgbackrest
 from tests.cluster.waiting import until
 from tests.packages import members
+from tests.packages.command_line import CommandLine
 from tests.packages.machines.reboots import run_with_reboots
-from tests.packages.pages import follow, steps
+from tests.packages.pages import steps
 from tests.packages.releases import with_version
 from tests.packages.services import app_sources
 from tests.packages.services.sftp_accounts import add_sftp_account
@@ -64,8 +65,36 @@ def as_superuser(db, call):
     db.run(f'exec {NAME}/0 -- psql -c "select {call}"')
 
 
-def run_section(db, heading):
-    print(*follow(db.site, PAGE, heading, on="operator"))
+def command_of(heading):
+    [step] = steps(PAGE, heading)
+    return step.command.removeprefix("diegod ")
+
+
+def run_without_client(db, arguments, kind, name=NAME, *, kills_leaders=False):
+    """Kill the client when it reports the first step, and wait until the operation has succeeded.
+
+    With `kills_leaders`, the leader is killed too, once in each step.
+    """
+    client, interrupted = CommandLine(db.operator), []
+
+    def has_ended():
+        time.sleep(1)
+        if (running := client.record(f"db show {name}")["current_operation"]) is None:
+            return True
+        assert running["state"] == "running", running
+        if kills_leaders and running["step"] not in interrupted:
+            interrupted.append(running["step"])
+            leader = db.site.hosts[members.leader(db.operator)]
+            leader.run("systemctl kill --signal KILL diegod-control")
+            members.wait_for_voters(db.operator, 3)
+        return False
+
+    client.kill_when(arguments, "grep -q '^-----> ' log")
+    assert client.record(f"db show {name}")["operation"] == kind
+    until(f"{arguments} has ended", has_ended, 900)
+    last = client.record(f"db show {name}")["last_operation"]
+    assert (last["kind"], last["state"]) == (kind, "succeeded"), last
+    print("the leader was killed during:", interrupted)
 
 
 def switch_over(db):
@@ -110,7 +139,7 @@ def test_a_conversion_retains_the_data_and_the_bindings(db):
     as_superuser(db, "pg_create_logical_replication_slot('changes', 'pgoutput')")
     db.wait_for_writes(MACHINES)
     with db.pause_reported("conversion"):
-        run_section(db, "## Convert a database")
+        run_without_client(db, command_of("## Convert a database"), "convert", kills_leaders=True)
     db.run("lrp rm index -d packages")
 
     shown = db.show()
@@ -217,7 +246,8 @@ def test_two_commands_undo_a_mistake(db):
     db.sql("create table orders as select 1 as id")
     before = db.sql("select now()")
     db.sql("delete from orders")
-    db.run(f"db restore {NAME} --to '{before}' --as undone --replacement")
+    restore = f"db restore {NAME} --to '{before}' --as undone --replacement"
+    run_without_client(db, restore, "restore", "undone")
     db.run(f"db bind undone --from {NAME}")
 
     assert as_app(db, 'psql $DATABASE_URL -Atc "table orders"').stdout == "1\n"
@@ -259,7 +289,7 @@ def test_one_command_replaces_a_lost_machine(db):
     new.run("diegod join 10.0.0.1:8889 --token-file -", input=token)
     db.run("context refresh")
     with db.pause_reported("replacement"):
-        run_section(db, "## Replace a lost machine")
+        run_without_client(db, command_of("## Replace a lost machine"), "recover")
     assert {each.name for each in db.roles().values()} == {"m1", "m3", "m4"}
 
     # The failover needs the new member's vote in etcd.
