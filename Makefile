@@ -47,7 +47,7 @@ Only install
 Variables
   SUITE=help        list the test suites
   WORKERS=2         the number of tests that run in parallel; 0 runs them in one process
-  SIM=bbs           one simulation: bbs, hosts, ring (the whole cluster), large, volumes, volume-stories
+  SIM=bbs           one simulation: bbs, hosts, ring (the whole cluster), large, databases, volumes, volume-stories
   PYTHON=python3.12 the interpreter for .venv (3.11 or newer)
   LIBRARIES=newest  install the newest (or lowest) allowed libraries instead of the locked ones
   PROGRAMS=oldest   SUITE=programs uses the oldest supported programs instead of the newest

@@ -8,6 +8,7 @@ from tests.mutants.backups import BACKUPS
 from tests.mutants.cluster_network import CLUSTER_NETWORK
 from tests.mutants.comparing import COMPARING
 from tests.mutants.copies import COPIES
+from tests.mutants.database_operations import DATABASE_OPERATIONS
 from tests.mutants.databases import DATABASES
 from tests.mutants.durability import DURABILITY
 from tests.mutants.elections import ELECTIONS
@@ -58,4 +59,5 @@ MUTANTS = _by_name(
     BACKUPS,
     CLUSTER_NETWORK,
     DATABASES,
+    DATABASE_OPERATIONS,
 )

@@ -21,11 +21,10 @@ from tests.sim import large_ring, ring, ring_faults
 from tests.sim.bbs import faults as bbs_faults
 from tests.sim.bbs import hosts as bbs_hosts
 from tests.sim.bbs import run as bbs
+from tests.sim.databases import run as databases
 from tests.sim.replication import faults as volume_faults
 from tests.sim.replication import stories as volume_stories
 from tests.sim.simulation import Report
-
-USAGE = "usage: python -m tests.sim [bbs|hosts|ring|large|volumes|volume-stories] [A..B] [--story]"
 
 
 @dataclass(frozen=True)
@@ -41,6 +40,7 @@ SIMULATIONS = {
     "hosts": Simulation("hosts", bbs_hosts.simulate, bbs_hosts.KINDS, 3 * len(bbs_hosts.KINDS)),
     "ring": Simulation("ring", ring.simulate, (*ring_faults.KINDS, *ring.COUNTS), 50),
     "large": Simulation("large", large_ring.simulate, ring_faults.KINDS, 50),
+    "databases": Simulation("databases", databases.simulate, databases.COUNTS, 10),
     "volumes": Simulation("volumes", volume_faults.simulate, volume_faults.NEEDED, 50),
     "volume-stories": Simulation(
         "volume-stories",
@@ -49,6 +49,7 @@ SIMULATIONS = {
         len(volume_stories.STORIES),
     ),
 }
+USAGE = f"usage: python -m tests.sim [{'|'.join(SIMULATIONS)}] [A..B] [--story]"
 
 
 class Tally:

@@ -42,6 +42,9 @@ class DatabaseCell(SimCell):
     def describe(self, cell: Cell) -> None:
         cell.machine_id, cell.os, cell.arch = f"{self.name}-{cell.machine_id}", "linux", "amd64"
 
+    def server_count(self) -> int:
+        return sum(each in self.servers.by_handle for each in self.host.running())
+
     def backend(self) -> SimBackend:
         return _Backend(self)
 

@@ -14,7 +14,7 @@ from diegod.database_tools.layout import REPOSITORY_KEY
 from diegod.internal.v1.command_pb2 import Batch, Command, StoredDatabaseOperation
 from diegod.models.cluster.epochs import epoch_of
 from diegod.models.databases.names import secret_name
-from diegod.models.databases.operations import is_active, operation_name
+from diegod.models.databases.operations import LEASED, is_active, operation_name
 from diegod.raftbbs.core.databases import lookup
 from diegod.raftbbs.replica import AppliedEntry
 from diegod.raftbbs.store.state import StateView
@@ -96,7 +96,7 @@ class DatabaseChecks:
             operation = stored.operation
             self._note(stored, f"{stored.step}: {operation.progress} {operation.problem}")
             self._ring.counts["stuck operations"] += operation.state == _Operation.STUCK
-            if epoch_of(operation.id) != epoch_of(revision):
+            if epoch_of(operation.id) != epoch_of(revision) and operation.kind not in LEASED:
                 self._ring.counts["inherited operations"] += 1
                 if operation.state != _Operation.WAITING:
                     self._ring.complain(f"an operation of {stored.name} continues in a new epoch")

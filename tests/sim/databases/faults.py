@@ -38,8 +38,9 @@ class DatabaseNemesis(Nemesis):
 
     def _lose_machine(self) -> None:
         """One machine at a time is lost. It returns later, and sometimes without its volumes."""
-        cell = self._chance.choice(self._ring.cells)
-        if all(each.is_up for each in self._ring.cells):
+        cells = self._ring.cells
+        cell = self._chance.choices(cells, [1 + 3 * x.server_count() for x in cells])[0]
+        if all(each.is_up for each in cells):
             self._count("machine lost", took_place=True)
             cell.lose_machine()
             if self._chance.random() < 0.3:

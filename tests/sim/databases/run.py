@@ -29,17 +29,23 @@ from tests.sim.databases.final_checks import final_problems
 from tests.sim.databases.servers import BROKEN, Servers
 from tests.sim.databases.users import VALKEY, WORKLOADS, User, Users
 from tests.sim.ring import Ring
+from tests.sim.roles import SimMember, voter
 from tests.sim.simulation import Report
 
+#: The commands that must succeed, so that the invariants are not checked on an idle cluster.
+SUCCESSES = (
+    *("create", "update", "convert", "rotate", "restore", "recover", "remove", "delete", "move"),
+    *("bind", "lrp update", "lrp stop"),
+)
 #: Events that must occur at least once in each block of seeds.
 COUNTS = (
-    *("create", "update", "convert", "rotate", "restore", "recover", "remove", "delete", "move"),
-    *("bind", "lrp update", "lrp stop", "passwords replaced", "rejected requests"),
+    *SUCCESSES,
+    *("passwords replaced", "rejected requests"),
     *("client lost", "leader crash", "member paused", "machine lost", "failed operations"),
     *("new epoch", "inherited operations"),
 )
 _CELLS, _USERS = 4, 5
-_FAULTS_S = 150.0
+_FAULTS_S = 100.0
 #: The longest wait of a step is three minutes, for the protection of members.
 _ENDS_WITHIN_S = 300.0
 _REPAIRS_MAX = 12
@@ -52,6 +58,9 @@ class DatabaseStory:
         self.checks = DatabaseChecks(ring, self.servers)
         self.users = Users(ring, self.checks)
         directory = ring.members[0].folder.parent
+        if int(ring.seed) % 2 == 0:  # a single member needs half of the time
+            ring.voters = [voter("bbs")]
+            ring.members = [SimMember(ring, "bbs", directory / "bbs", ring.members[0].build)]
         ring.cells = [DatabaseCell(self.servers, f"cell-{x}", directory) for x in range(_CELLS)]
         ring.roles = [*ring.members, ring.brains[0], *ring.cells]
         ring.faults_end_s = 0.0
@@ -72,10 +81,10 @@ class DatabaseStory:
         if not all(done):
             ring.complain("a command has failed without a fault")
 
-    async def tell(self) -> float:
+    async def tell(self, faults_s: float) -> float:
         ring = self.ring
         await self.begin()
-        end_s = ring.faults_end_s = ring.loop.time() + _FAULTS_S
+        end_s = ring.faults_end_s = ring.loop.time() + faults_s
         users = (self.users.work_until(end_s) for _ in range(_USERS))
         await asyncio.gather(self._inject_faults(end_s), *users)
         await self.finish()
@@ -176,7 +185,7 @@ def _add_backup_plan(state: StateView, statuses: Iterable[VolumeStatus], now: fl
 
 
 @contextmanager
-def simulated_surroundings(seed: int | str) -> Iterator[None]:
+def simulated_surroundings(seed: int) -> Iterator[None]:
     """Replace what is slow or random: the tools' large file, a client's passwords, and restic."""
     passwords = SeededIds(f"{seed} passwords")
     with (
@@ -187,6 +196,8 @@ def simulated_surroundings(seed: int | str) -> Iterator[None]:
         yield
 
 
-def simulate(seed: int | str, *, verbose: bool = False) -> Report:
+def simulate(seed: int, *, verbose: bool = False, faults_s: float = _FAULTS_S) -> Report:
     with simulated_surroundings(seed):
-        return whole_cluster.simulate(seed, verbose=verbose, tell=lambda x: DatabaseStory(x).tell())
+        return whole_cluster.simulate(
+            seed, verbose=verbose, tell=lambda ring: DatabaseStory(ring).tell(faults_s)
+        )

@@ -216,13 +216,13 @@ class Users:
         serving = [each for each in POSTGRES if each in checks.lrps] or POSTGRES
 
         def weight(kind: str, usual: float) -> float:
-            return usual if counts[kind] else 4 * usual
+            return usual if counts[kind] else 8 * usual
 
         for name in (*POSTGRES, VALKEY):
             record, lrp = checks.records.get(name), checks.lrps.get(name)
             if name != VALKEY and not lrp:
                 options = {"is_replacement": chance.random() < 0.3}
-                yield weight("restore", 2), User.restore, (chance.choice(serving), name), options
+                yield weight("restore", 1.5), User.restore, (chance.choice(serving), name), options
             if not lrp:
                 replicas = 3 * (name != VALKEY and chance.random() < 0.15)
                 yield 2, User.create, (name,), {"replicas": replicas}
@@ -233,13 +233,17 @@ class Users:
             yield weight("delete", removal), User.delete, (name,), {}
             if lrp is None:
                 continue
-            yield 3, User.update, (name,), {}
+            yield weight("update", 3), User.update, (name,), {}
             yield 2, User.edit, (name,), {"is_broken": chance.random() < 0.15}
-            yield 3 if name in used else 0.5, User.rotate, (name,), {}
+            yield 2 if name in used else 0.3, User.rotate, (name,), {}
             yield weight("recover", 3) if self._has_lost(name) else 0.2, User.recover, (name,), {}
-            yield (10, User.start, (name,), {}) if lrp.stopped else (0.4, User.stop, (name,), {})
+            yield (
+                (10, User.start, (name,), {})
+                if lrp.stopped
+                else (weight("lrp stop", 0.3), User.stop, (name,), {})
+            )
             if name != VALKEY and record.replicas == 1:
-                yield weight("convert", 0.3), User.convert, (name,), {}
+                yield weight("convert", 0.4), User.convert, (name,), {}
             if name != VALKEY and name in used:
                 others = [each for each in serving if each != name] or POSTGRES
                 yield weight("move", 1.5), User.move, (name, chance.choice(others)), {}
