@@ -9,6 +9,7 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.databases.app_roles import grant_role, revoke_unused
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.documents.kinds import apply_one
+from diegod.deploy.documents.lrps import store
 from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
@@ -31,7 +32,7 @@ from diegod.specs.databases.named_bindings import (
 )
 from diegod.status.database_reachability import tunnel_warning
 from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.record_pb2 import Rollout
+from diegod.v1.record_pb2 import DesiredLrp, Rollout
 from diegod.v1.secret_pb2 import Secret
 
 if TYPE_CHECKING:
@@ -70,16 +71,31 @@ async def change_workloads(
     """
     lrps = []
     for each in workloads:
-        change(new := deepcopy(each))
-        if new != each and (lrp := await apply_one(caller, client, new, CAUSE)):
-            lrps.append(lrp)
-        elif isinstance(each, LrpDefinition):
-            lrp = (await client.lrps.get(each.process_guid)).desired_lrp
-            if not lrp.stopped and (
-                lrp.rollout.state == Rollout.ROLLING or lrp.HasField("waiting")
-            ):
-                lrps.append(lrp)
+        if isinstance(each, LrpDefinition):
+            lrps += await _change_lrp(caller, client, each.process_guid, change)
+        else:
+            change(new := deepcopy(each))
+            if new != each:
+                await apply_one(caller, client, new, CAUSE)
     await wait_for_workloads(caller, client, lrps)
+
+
+async def _change_lrp(
+    caller: Caller, client: "Client", guid: str, change: Callable[[Bindable], None]
+) -> list[DesiredLrp]:
+    """Retain a concurrent change. Return the LRP if it has a rollout to wait for."""
+    lrp = (await client.lrps.get(guid)).desired_lrp
+    while True:
+        change(new := deepcopy(lrp.definition))
+        if new == lrp.definition:
+            is_rolling = lrp.rollout.state == Rollout.ROLLING or lrp.HasField("waiting")
+            return [lrp] if is_rolling and not lrp.stopped else []
+        revision = lrp.provenance.revision
+        try:
+            return [await store(caller, client, new, at=revision, cause=CAUSE)]
+        except DomainError:
+            if (lrp := (await client.lrps.get(guid)).desired_lrp).provenance.revision == revision:
+                raise
 
 
 async def bind_workloads(
