@@ -16,6 +16,7 @@ from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.apps import is_locked
 from diegod.models.network.workload_names import name_of
+from diegod.models.timestamps import seconds
 from diegod.raftbbs.api.resources.secrets import lrps_using
 from diegod.raftbbs.controllers.databases.actions import Steps, Wait, blocked, call
 from diegod.raftbbs.controllers.databases.steps.programs import in_order, run_in_server
@@ -33,6 +34,8 @@ from diegod.v1.record_pb2 import DesiredLrp
 from diegod.v1.secret_pb2 import SetSecretRequest
 
 _Step = Callable[[DatabaseWork], Steps[None]]
+#: After this time, a password without a binding is from an interrupted command.
+_BIND_S = 30
 
 
 def _persistent(step: _Step) -> _Step:
@@ -49,6 +52,7 @@ def _persistent(step: _Step) -> _Step:
 
 @_persistent
 def add_interim_roles(work: DatabaseWork) -> Steps[None]:
+    yield from _await_new_bindings(work)
     if keys := sorted({_interim(work, each).key for each in _bindings(work)}):
         work.announce("Moving the bound workloads to a temporary role")
         yield from _apply(work, keys)
@@ -64,6 +68,7 @@ def switch_to_interim_roles(work: DatabaseWork) -> Steps[None]:
 @_persistent
 def replace_passwords(work: DatabaseWork) -> Steps[None]:
     work.announce(f"Replacing the passwords of {work.operation.workload or work.name}")
+    yield from _await_new_bindings(work)
     if keys := [*filter(work.database.has_key, work.stored.keys)]:  # one can be unbound by now
         yield from _apply(work, keys)
 
@@ -94,6 +99,16 @@ def _remove_roles(work: DatabaseWork) -> Steps[None]:
             yield from set_keys(work, {}, [key])
             # The server can have started with that key in the meantime.
             yield from run_in_server(work, f"disable the role {role}", command)
+
+
+def _await_new_bindings(work: DatabaseWork) -> Steps[None]:
+    """`db bind` stores a password before its binding, and would apply it after the new one."""
+    while stored := work.state.secret(work.domain, work.database.secret_name):
+        recent = (x.secret for x in stored.versions if work.now < seconds(x.secret.since) + _BIND_S)
+        keys = {key for each in recent for key in each.changed_keys if work.database.has_key(key)}
+        if not binding_keys(keys & {*work.stored.keys}) - {x.key for x in stored_bindings(work)}:
+            return
+        yield Wait("waiting for a new binding")
 
 
 def _bindings(work: DatabaseWork) -> list[Binding]:

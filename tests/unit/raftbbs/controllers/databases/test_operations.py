@@ -8,6 +8,7 @@ from diegod.engines.registry import engine_named
 from diegod.internal.v1.command_pb2 import StoredDatabaseOperation
 from diegod.models.errors import Reason
 from diegod.raftbbs.controllers.databases import controller, performer
+from diegod.raftbbs.controllers.databases.requests import others
 from diegod.raftbbs.controllers.databases.steps import tasks
 from diegod.raftbbs.controllers.databases.steps.plans import PLANS
 from diegod.specs.databases.descriptions import (
@@ -198,6 +199,17 @@ async def test_a_cancelled_update_leaves_no_check_of_its_repository(leader, monk
 
     (reply,) = await leader.call(ADMIN, "TaskService/List")
     assert (await secrets(leader), reply.tasks) == (["db_shop"], [])
+
+
+async def test_a_rotation_waits_for_the_binding_of_a_new_password(leader, monkeypatch):
+    monkeypatch.setattr(others, "running_server", lambda *_: True)  # the cell runs nothing
+    await leader.add_stopped_shop()
+    await leader.call(ADMIN, "LrpService/Control", process_guid="shop", verb="START")
+    await leader.call(ADMIN, "SecretService/Set", name="db_shop", values={"role.write_web": b"1"})
+
+    operation = await leader.until(await leader.request("Rotate"), lambda x: x.progress)
+
+    assert (operation.progress, operation.step) == ("waiting for a new binding", "")
 
 
 @pytest.mark.parametrize(("kind", "remains"), [("DELETE", False), ("ROTATE", True)])
