@@ -6,6 +6,7 @@ result.
 """
 
 import asyncio
+import warnings
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from unittest.mock import patch
@@ -192,7 +193,10 @@ def simulated_surroundings(seed: int) -> Iterator[None]:
         patch.object(tool_bundle, "_tools", str),
         patch.object(app_roles, "new_password", passwords.new_id),
         patch.object(volumes, "add_backup_plan", _add_backup_plan),
+        warnings.catch_warnings(),
     ):
+        # A killed client is closed after the loop, and then cannot start its cleanup.
+        warnings.filterwarnings("ignore", "coroutine 'Lease._end' was never awaited")
         yield
 
 

@@ -235,7 +235,7 @@ class Users:
                 continue
             yield weight("update", 3), User.update, (name,), {}
             yield 2, User.edit, (name,), {"is_broken": chance.random() < 0.15}
-            yield 2 if name in used else 0.3, User.rotate, (name,), {}
+            yield weight("rotate", 2) if name in used else 0.3, User.rotate, (name,), {}
             yield weight("recover", 3) if self._has_lost(name) else 0.2, User.recover, (name,), {}
             yield (
                 (10, User.start, (name,), {})
