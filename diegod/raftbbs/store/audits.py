@@ -29,7 +29,7 @@ class AuditTrail:
     def note(
         self, command: Command, decision: Decision, revision: int, at_ns: int, person: str = ""
     ) -> None:
-        kind = command.WhichOneof("command") or ""
+        kind: str = command.WhichOneof("command") or ""
         if not RULES[kind].audited:
             return
         if started := operation_name(command.start_database_operation.stored.operation):
