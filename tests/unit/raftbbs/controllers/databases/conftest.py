@@ -1,3 +1,5 @@
+"""The fixture of an in-process leader."""
+
 import pytest
 
 from tests.unit.raftbbs.controllers.databases.leader import leading
