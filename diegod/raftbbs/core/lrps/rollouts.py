@@ -37,21 +37,20 @@ def finish(view: View, command: c.FinishRollout, context: CommandContext) -> Dec
     set_stamp(desired.rollout.finished_at, context.at_ns)
     desired.rollout.stable_definition_revision = desired.definition_revision
     # For 0.6 only: the check of the format. Its members retain the rollback target.
-    if view.cluster_format() >= FORMAT_8 and _has_left_binding(view, desired):
+    if view.cluster_format() >= FORMAT_8 and _has_other_bindings(view, desired):
         desired.rollout.way_back_revision = 0
     return changed(desired, versions=versions.with_outcome(past, desired, LrpVersion.STABLE))
 
 
-def _has_left_binding(view: View, desired: DesiredLrp) -> bool:
-    """Whether a rollback would return to a database whose role is about to be disabled."""
+def _has_other_bindings(view: View, desired: DesiredLrp) -> bool:
+    """Whether a rollback would undo a binding, or return to a role that is being disabled."""
 
     def bindings(revision: int) -> set[str]:
         encoded = view.lrp_definition(desired.process_guid, revision) or b""
         secrets = LrpDefinition.FromString(encoded).secrets
         return {each.name for each in secrets if is_binding_secret(each.name)}
 
-    earlier = bindings(desired.rollout.way_back_revision)
-    return bool(earlier and earlier - bindings(desired.definition_revision))
+    return bindings(desired.rollout.way_back_revision) != bindings(desired.definition_revision)
 
 
 def await_promotion(view: View, command: c.AwaitPromotion, context: CommandContext) -> Decision:

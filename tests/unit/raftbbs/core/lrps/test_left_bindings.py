@@ -1,4 +1,4 @@
-"""A crash soon after an update does not return an LRP to the database that it has left."""
+"""A crash soon after an update does not undo a change of an LRP's bindings."""
 
 import pytest
 
@@ -12,7 +12,12 @@ ONE, TWO = "db_one_binding_write_web", "db_two_binding_write_web"
 
 @pytest.mark.parametrize(
     ("cluster_format", "secrets", "is_rolled_back"),
-    [(8, (ONE, TWO), False), (7, (ONE, TWO), True), (8, (ONE, ONE), True), (8, ("key", TWO), True)],
+    [
+        (8, (ONE, TWO), False),
+        (7, (ONE, TWO), True),
+        (8, (ONE, ONE), True),
+        (8, ("key", TWO), False),
+    ],
 )
 def test_a_finished_switch_is_not_rolled_back(tmp_path, cluster_format, secrets, is_rolled_back):
     def as_brain(command):
