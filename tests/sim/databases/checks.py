@@ -38,8 +38,11 @@ class _Acknowledged:
     """What the successful operations of one database have set."""
 
     settings: set[str] = field(default_factory=set)
-    memory_mb: set[int] = field(default_factory=set)  # also the values of later operations
-    size_mb: int = 0
+    #: These two also have the values of later operations.
+    memory_mb: set[int] = field(default_factory=set)
+    size_mb: set[int] = field(default_factory=set)
+    #: The settings that a stopped server has not started with. None: it has run with all changes.
+    untested: set[str] | None = None
     replicas: int = 0
     has_repository: bool = False
 
@@ -68,8 +71,7 @@ class DatabaseChecks:
         for command, revision in accepted:
             self.writers.add(command.by)
             self._follow_operation(command, revision)
-            if command.HasField("fail_rollout"):
-                self._ring.note(f"rollback: {command.cause}")
+            self._follow_rollout(command)
         for guid in dict.fromkeys(x.desired_lrp.process_guid for x in entry.changes):
             if guid:
                 self._follow_lrp(state, guid, [command for command, _ in accepted])
@@ -125,8 +127,9 @@ class DatabaseChecks:
                 self._ring.complain(f"{new.by} has cancelled {old.operation.by} on {name}")
         self._note(stored, "starts")
         self._active[name] = stored
-        if new.change.memory_mb and self._acknowledged[name].memory_mb:
-            self._acknowledged[name].memory_mb.add(new.change.memory_mb)
+        known, change = self._acknowledged[name], new.change
+        for values, value in ((known.memory_mb, change.memory_mb), (known.size_mb, change.size_mb)):
+            values.update([value] if values and value else ())
         passwords = self._passwords.get(name, {})
         self._replacing[name] = {passwords[key] for key in stored.keys if key in passwords}
 
@@ -144,12 +147,25 @@ class DatabaseChecks:
         change, known = operation.change, self._acknowledged[name]
         known.settings.update(change.settings)
         known.memory_mb = {change.memory_mb} if change.memory_mb else known.memory_mb
-        known.size_mb, known.replicas = change.size_mb or known.size_mb, change.replicas
+        known.size_mb = {change.size_mb} if change.size_mb else known.size_mb
+        known.replicas = max(known.replicas, change.replicas)
+        if self.lrps.get(name, DesiredLrp()).stopped:
+            known.untested = {*(known.untested or ()), *change.settings}
         known.has_repository |= bool(stored.repository.address)
         if operation.kind == _Operation.ROTATE:
             self._end_rotation(name)
 
     # No acknowledged change is undone.
+
+    def _follow_rollout(self, command: Command) -> None:
+        """The update of a stopped server is rolled back if that version then fails to start."""
+        if guid := command.finish_rollout.process_guid:
+            self._acknowledged[guid].untested = None
+        elif guid := command.fail_rollout.process_guid:
+            self._ring.note(f"rollback: {command.cause}")
+            if (known := self._acknowledged[guid]).untested is not None:
+                known.settings -= known.untested
+                known.memory_mb, known.untested = set(), None
 
     def _check_record(self, record: Database) -> None:
         name, known = record.name, self._acknowledged[record.name]
@@ -157,7 +173,7 @@ class DatabaseChecks:
         for what, is_undone in (
             ("a setting", known.settings - {*record.settings}),
             ("the memory", known.memory_mb and record.memory_mb not in known.memory_mb),
-            ("the size", record.size_mb < known.size_mb),
+            ("the size", known.size_mb and record.size_mb not in known.size_mb),
             ("the conversion", record.replicas < known.replicas),
             ("the repository", known.has_repository and REPOSITORY_KEY not in passwords),
             ("a rotation", self._replaced & {*passwords.values()}),
