@@ -38,7 +38,11 @@ DATABASE_OPERATIONS: tuple[Mutant, ...] = (
         "operation-ignores-lrp-update",
         "databases",
         "an update derives the server from the record alone, and undoes `lrp update`",
-        around("raftbbs.api.workloads.lrps:latest_definition", says(None)),
+        rewrite(
+            f"{_CONTROLLER}.steps.servers:wanted_parts",
+            "work.engine, present,",
+            "work.engine, None,",
+        ),
         _STORY,
     ),
     Mutant(
