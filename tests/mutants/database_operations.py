@@ -1,12 +1,16 @@
-"""Mutants of the controller of databases, which the simulation of its operations must detect."""
+"""Mutants of the controller of databases, and of the commands that store its operations."""
 
 from itertools import count
 
+from diegod.raftbbs.core.databases.lookup import stored_database
+from diegod.v1.database_pb2 import Database
 from tests.mutants.mutant import Mutant
-from tests.mutants.surgery import all_of, around, rewrite, says
+from tests.mutants.surgery import all_of, around, rewrite, rule, says
 
 _CONTROLLER = "raftbbs.controllers.databases"
 _STORY = ("tests/sim/test_database_operations.py::test_the_invariants_hold_under_all_faults",)
+_TESTS = "controllers/databases/test_operations.py::"
+_UPDATES = (f"{_TESTS}test_updates_retain_each_other_and_lrp_update_and_lrp_stop",)
 _calls = count()
 
 
@@ -14,7 +18,35 @@ def _new_password(original, work, purpose):
     return original(work, f"{purpose} {next(_calls)}" if purpose.startswith("role.") else purpose)
 
 
+def _any_record(decide, view, command, context):
+    record = stored_database(view, command.stored.domain, command.stored.name) or Database()
+    command.record_revision, command.replaced_revision = record.revision, record.operation.revision
+    return decide(view, command, context)
+
+
+def _any_progress(decide, view, command, context):
+    record = stored_database(view, command.stored.domain, command.stored.name) or Database()
+    command.stored.operation.revision = record.operation.revision
+    return decide(view, command, context)
+
+
 DATABASE_OPERATIONS: tuple[Mutant, ...] = (
+    Mutant(
+        "start_database_operation/revision",
+        "core",
+        "two requests that were checked at the same time both start",
+        rule("start_database_operation", _any_record),
+        (f"{_TESTS}test_a_request_that_was_checked_before_a_change_is_not_started",),
+        command="start_database_operation",
+    ),
+    Mutant(
+        "save_database_operation/revision",
+        "core",
+        "an earlier leader returns an operation to an earlier step",
+        rule("save_database_operation", _any_progress),
+        (f"{_TESTS}test_the_outdated_progress_of_an_earlier_leader_is_not_saved",),
+        command="save_database_operation",
+    ),
     Mutant(
         "operation-takes-no-turn",
         "databases",
@@ -32,7 +64,7 @@ DATABASE_OPERATIONS: tuple[Mutant, ...] = (
                 f"{_CONTROLLER}.controller:DatabaseController._review", " or key not in active", ""
             ),
         ),
-        _STORY,
+        (f"{_TESTS}test_a_deletion_cancels_a_creation_whose_later_writes_are_rejected",),
     ),
     Mutant(
         "operation-ignores-lrp-update",
@@ -43,7 +75,7 @@ DATABASE_OPERATIONS: tuple[Mutant, ...] = (
             "work.engine, present,",
             "work.engine, None,",
         ),
-        _STORY,
+        _UPDATES,
     ),
     Mutant(
         "operation-changes-a-stale-record",
@@ -54,7 +86,7 @@ DATABASE_OPERATIONS: tuple[Mutant, ...] = (
             "merged_configuration(wanted,",
             "merged_configuration(type(wanted)(),",
         ),
-        _STORY,
+        _UPDATES,
     ),
     Mutant(
         "operation-generates-a-password-again",

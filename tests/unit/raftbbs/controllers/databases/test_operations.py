@@ -86,6 +86,30 @@ async def test_a_deletion_cancels_a_creation_whose_later_writes_are_rejected(lea
     assert await secrets(leader) == []
 
 
+async def test_a_request_that_was_checked_before_a_change_is_not_started(leader):
+    await leader.add_stopped_shop()
+    checked = await leader.record()
+    lease = await leader.request("Lease", kind="IMPORT")
+    record = await leader.record()
+    stored = SHOP_DB | {"operation": {"kind": "DELETE"}}
+
+    for known in ((checked.revision, lease.revision), (record.revision, 0)):
+        start = {"stored": stored, "record_revision": known[0], "replaced_revision": known[1]}
+        late = await leader.teams.bbs.say(ADMIN, start_database_operation=start)
+        assert (late.reason, await leader.record()) == (Reason.LOCK_COLLISION, record)
+
+
+async def test_the_outdated_progress_of_an_earlier_leader_is_not_saved(leader):
+    await leader.add_stopped_shop()
+    lease = await leader.request("Lease", kind="IMPORT")
+    current = await leader.request("Lease", operation_id=lease.id, progress="2 MB")
+
+    outdated = StoredDatabaseOperation(**SHOP_DB, operation=lease)
+    error = await refused(performer.save_operation(leader.teams.bbs.handle, outdated))
+
+    assert (error.reason, (await leader.record()).operation) == (Reason.LOCK_COLLISION, current)
+
+
 @pytest.mark.parametrize(
     ("fields", "reason"),
     [
@@ -114,7 +138,8 @@ async def test_a_rejected_creation_leaves_nothing(leader, fields, reason):
 async def test_updates_retain_each_other_and_lrp_update_and_lrp_stop(leader):
     await leader.add_stopped_shop()
     known = (await leader.record()).revision
-    await leader.ended(await leader.request("Change", definition={"memory_mb": 512}))
+    first = {"memory_mb": 512, "settings": {"jit": "off"}}
+    await leader.ended(await leader.request("Change", definition=first))
     error = await refused(leader.request("Change", expected_revision=known))
     assert error.reason is Reason.RESOURCE_CONFLICT
     known = (await leader.record()).revision
@@ -129,7 +154,8 @@ async def test_updates_retain_each_other_and_lrp_update_and_lrp_stop(leader):
 
     assert (await leader.ended(update)).state == Operation.SUCCEEDED
     record = await leader.record()
-    assert (record.memory_mb, record.settings, record.size_mb) == (600, *change.values())
+    assert (record.memory_mb, record.size_mb) == (600, 4000)
+    assert record.settings == first["settings"] | change["settings"]
     assert (record.operation.kind, record.last_operation.id) == (Operation.NONE, update.id)
     lrp = (await leader.call(ADMIN, "LrpService/Get", process_guid="shop")).desired_lrp
     assert (lrp.stopped, lrp.definition.environment_variables["NOTE"]) == (True, "mine")
