@@ -97,6 +97,12 @@ def run_without_client(db, arguments, kind, name=NAME, *, kills_leaders=False):
     print("the leader was killed during:", interrupted)
 
 
+def wait_for_tunnels(db, name):
+    """A new cell can reach its peers through host ports first, and `db recover` rejects that."""
+    members.run_task(db.operator, name)
+    until("the tunnels work", lambda: "host ports" not in db.run("status", check=False).stdout, 120)
+
+
 def switch_over(db):
     old = db.roles()["primary"].name
     db.run(f"exec {NAME}/0 -- patronictl switchover --force")
@@ -288,6 +294,7 @@ def test_one_command_replaces_a_lost_machine(db):
     token = db.run("token create --role bbs --role cell").stdout
     new.run("diegod join 10.0.0.1:8889 --token-file -", input=token)
     db.run("context refresh")
+    wait_for_tunnels(db, "m4")
     with db.pause_reported("replacement"):
         run_without_client(db, command_of("## Replace a lost machine"), "recover")
     assert {each.name for each in db.roles().values()} == {"m1", "m3", "m4"}
