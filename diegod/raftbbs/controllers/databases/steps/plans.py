@@ -76,6 +76,8 @@ PLANS: Mapping[int, Sequence[Step]] = {
     DatabaseOperation.RECOVER: (
         recovery.stop_lost_members,
         recovery.replace_directories,
+        recovery.await_directories,
+        recovery.retry_servers,
         recovery.await_servers,
         replication.await_protection,
         recovery.report_result,

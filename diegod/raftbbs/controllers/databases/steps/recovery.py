@@ -4,6 +4,7 @@ from diegod.database_tools.layout import MEMBERS
 from diegod.models.definitions.volume_locations import intact_directories, lost_directories
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
+from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.timestamps import seconds
 from diegod.raftbbs.controllers.databases.actions import Steps, Wait, call
 from diegod.raftbbs.controllers.databases.steps import refills
@@ -12,7 +13,8 @@ from diegod.raftbbs.controllers.databases.steps.rollouts import await_rollout
 from diegod.raftbbs.controllers.databases.work import DatabaseWork
 from diegod.rpc.methods.resources import VolumeApi
 from diegod.rpc.methods.workloads import LrpApi
-from diegod.v1.lrp_pb2 import ControlLrpRequest
+from diegod.v1.lrp_pb2 import ControlLrpRequest, RetireInstanceRequest
+from diegod.v1.record_pb2 import Rollout
 from diegod.v1.volume_pb2 import GiveUpVolumeFolderRequest
 
 
@@ -53,7 +55,7 @@ def replace_directories(work: DatabaseWork) -> Steps[None]:
             yield from refills.request_refill(work, each)
 
 
-def await_servers(work: DatabaseWork) -> Steps[None]:
+def await_directories(work: DatabaseWork) -> Steps[None]:
     """Until a member has a directory, its instance has the placement error of the lost one."""
     if _has_members(work):
         yield from _control(work, ControlLrpRequest.START)
@@ -61,6 +63,20 @@ def await_servers(work: DatabaseWork) -> Steps[None]:
         why = f"a member of {work.name} has no machine. See: {work.database.command('explain')}"
         yield Wait("a new member is being placed", DeployError(Reason.NOT_PLACED, why))
     yield from refills.await_refill(work)
+
+
+def retry_servers(work: DatabaseWork) -> Steps[None]:
+    """On a machine that has lost only its disk, a server has crashed and now waits to restart."""
+    if (server := work.database.parts.server) is None:
+        return
+    guid, is_paused = server.process_guid, server.rollout.state == Rollout.PAUSED
+    for index in [x.index for x in work.state.instances(guid) if has_crashed(x)]:
+        yield from call(LrpApi.RETIRE, RetireInstanceRequest(process_guid=guid, index=index))
+    if is_paused and server.rollout.rolled_back:  # neither version could start
+        yield from _control(work, ControlLrpRequest.RESUME)
+
+
+def await_servers(work: DatabaseWork) -> Steps[None]:
     if (server := work.database.parts.server) and server.stopped:
         work.note(f"{work.name} is stopped. To start it: {work.database.command('lrp start')}")
     elif server:
