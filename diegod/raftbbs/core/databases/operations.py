@@ -7,6 +7,7 @@ not watched, because it has credentials.
 from collections.abc import Iterator
 from copy import deepcopy
 
+from diegod.database_tools.layout import RESTORING_KEY
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.command_pb2 import StoredDatabaseOperation
 from diegod.models.cluster.epochs import epoch_of
@@ -118,8 +119,11 @@ def save(view: View, command: c.SaveDatabaseOperation, context: CommandContext) 
     record.operation.CopyFrom(_summary(operation))
     confirm_packages(record.image, stored.same_packages, context.at_ns)
     if not is_active(operation):
-        _record_end(record, stored)
         parts = lookup.parts_of(view, record)
+        _record_end(record, stored)
+        if RESTORING_KEY in parts.secret.keys and not record.operation.kind:  # it was cancelled
+            record.operation.kind, record.operation.by = _Operation.RESTORE, operation.by
+            record.operation.since.CopyFrom(operation.since)
         record = followed(record, parts, parts, stamp(context.at_ns), operation.by)
     return RecordsKept((stored, record), context.revision)
 

@@ -97,17 +97,20 @@ def remove_server(work: DatabaseWork) -> Steps[None]:
 def delete_volume(work: DatabaseWork) -> Steps[None]:
     """Wait until the cells have deleted the data, which frees the volume's name."""
     while volume := work.database.parts.volume:
-        why = f"volume {volume.name} is still being deleted"
+        hint = f"If its machine or disk is gone: diegod volume rm {volume.name} --accept-loss"
         try:
             if not volume.removing:
                 yield from call(VolumeApi.REMOVE, RemoveVolumeRequest(name=volume.name))
         except DomainError as error:
             why = f"the server of {work.name} is removed, but not its data"
-            details = [f"{error.message}. See diegod volume rm --help"]
+            details = (
+                [error.message, hint] if work.database.volume.absent_cells else [error.message]
+            )
             is_lasting = error.reason is Reason.RESOURCE_CONFLICT
             yield blocked(DeployError(error.reason, why, details), is_stuck=is_lasting)
         else:
-            yield Wait(why, DomainError(Reason.RESOURCE_CONFLICT, why))
+            why = f"volume {volume.name} is still being deleted"
+            yield Wait(why, DeployError(Reason.RESOURCE_CONFLICT, why, [hint]))
 
 
 def remove_secret(work: DatabaseWork) -> Steps[None]:
