@@ -18,7 +18,7 @@ from diegod.models.lifecycle.apps import is_locked
 from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds
 from diegod.raftbbs.api.resources.secrets import lrps_using
-from diegod.raftbbs.controllers.databases.actions import Steps, Wait, blocked, call
+from diegod.raftbbs.controllers.databases.actions import Steps, Wait, call
 from diegod.raftbbs.controllers.databases.steps.programs import in_order, run_in_server
 from diegod.raftbbs.controllers.databases.steps.removal import stored_bindings
 from diegod.raftbbs.controllers.databases.steps.rollouts import await_rollout
@@ -36,16 +36,22 @@ from diegod.v1.secret_pb2 import SetSecretRequest
 _Step = Callable[[DatabaseWork], Steps[None]]
 #: After this time, a password without a binding is from an interrupted command.
 _BIND_S = 30
+#: A step is stuck when the pause after its failure is this long.
+_PAUSE_S_MAX = 30.0
 
 
 def _persistent(step: _Step) -> _Step:
+    """Repeat a failed step with growing pauses, because each attempt can restart the server."""
+
     @wraps(step)
     def repeated(work: DatabaseWork) -> Steps[None]:
+        pause_s = 1.0
         while True:
             try:
                 return (yield from step(work))
             except DomainError as error:
-                yield blocked(error)
+                yield Wait(error.message, error, is_stuck=pause_s == _PAUSE_S_MAX, pause_s=pause_s)
+                pause_s = min(2 * pause_s, _PAUSE_S_MAX)
 
     return repeated
 

@@ -187,6 +187,19 @@ async def test_a_restore_is_joined_by_its_repetition_and_protects_its_source(lea
     assert (await leader.record("copy")).operation.state == Operation.RUNNING
 
 
+async def test_a_cancelled_restore_waits_for_a_user(leader, monkeypatch):
+    monkeypatch.setattr(performer, "STUCK_AFTER_S", 0)
+    await leader.add_stopped_shop()
+    restore = await leader.request("Restore", source="shop", definition={"name": "copy"})
+    monkeypatch.setattr(tasks, "is_refused", lambda task: True)  # no brain rejects it here
+    assert (await leader.ended(restore, "copy")).state == Operation.STUCK
+
+    await leader.ended(await leader.request("Remove", name="copy"), "copy")
+
+    waiting = (await leader.record("copy")).operation
+    assert (waiting.kind, waiting.state) == (Operation.RESTORE, Operation.WAITING)
+
+
 async def test_a_stuck_deletion_is_reported_rejects_bindings_and_can_be_cancelled(
     leader, monkeypatch
 ):
