@@ -24,7 +24,7 @@ def _require_events(needed, seeds, **options):
 @pytest.mark.ci
 def test_each_operation_succeeds_under_faults():
     faults = ("client lost", "leader changes", "machine lost", "inherited operations")
-    _require_events((*SUCCESSES, *faults), range(3, 12), faults_s=40.0)
+    _require_events((*SUCCESSES, *faults), range(24, 34), faults_s=40.0)
 
 
 def test_the_invariants_hold_under_all_faults():

@@ -9,6 +9,7 @@ from diegod.raftbbs.store import identity
 from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.store.tables import Tables
 from diegod.v1.record_pb2 import Change
+from tests.sim.databases.cell import DatabaseCell
 from tests.sim.nemesis import Nemesis, Weather
 from tests.sim.ring import Ring
 from tests.sim.roles import MAP_SIZE, voter
@@ -41,12 +42,18 @@ class DatabaseNemesis(Nemesis):
         cells = self._ring.cells
         cell = self._chance.choices(cells, [1 + 3 * x.server_count() for x in cells])[0]
         if all(each.is_up for each in cells):
-            self._count("machine lost", took_place=True)
-            cell.lose_machine()
-            if self._chance.random() < 0.3:
-                self._count("disk lost", took_place=True)
-                shutil.rmtree(cell.volumes_directory, ignore_errors=True)
-            self._ring.revive_later(cell, self._chance.choice((3.0, 20.0, 40.0)))
+            self._lose(cell, with_disk=self._chance.random() < 0.3)
+
+    def lose_busiest_disk(self) -> None:
+        self._lose(max(self._ring.cells, key=lambda each: each.server_count()), with_disk=True)
+
+    def _lose(self, cell: DatabaseCell, *, with_disk: bool) -> None:
+        self._count("machine lost", took_place=True)
+        cell.lose_machine()
+        if with_disk:
+            self._count("disk lost", took_place=True)
+            shutil.rmtree(cell.volumes_directory, ignore_errors=True)
+        self._ring.revive_later(cell, self._chance.choice((3.0, 20.0, 40.0)))
 
 
 def recover_quorum(ring: Ring) -> None:

@@ -16,6 +16,7 @@ from diegod.models.databases.operations import is_active, operation_name
 from diegod.node.member_parts.database_engines import INSTALLED_ENGINES
 from diegod.raftbbs.api.resources import volumes
 from diegod.raftbbs.core.databases import lookup
+from diegod.raftbbs.core.databases.operations import stored_operation
 from diegod.raftbbs.store.state import StateView
 from diegod.specs.databases import tool_bundle
 from diegod.v1.database_pb2 import Database, DatabaseOperation
@@ -93,8 +94,11 @@ class DatabaseStory:
 
     async def _inject_faults(self, end_s: float) -> None:
         """Every third seed ends with a new epoch, while users still run their commands."""
-        ring = self.ring
-        faults = asyncio.create_task(DatabaseNemesis(ring).strike_until(end_s, WEATHER))
+        ring, nemesis = self.ring, DatabaseNemesis(self.ring)
+        if int(ring.seed) % 4 < 2:  # random faults alone rarely need a recovery
+            await asyncio.sleep(5.0)
+            nemesis.lose_busiest_disk()
+        faults = asyncio.create_task(nemesis.strike_until(end_s, WEATHER))
         await asyncio.sleep(end_s - ring.loop.time())
         faults.cancel()
         self._heal()
@@ -152,11 +156,18 @@ class DatabaseStory:
     def _repairs(self) -> list[tuple]:
         return [*filter(None, map(self._repair, self.checks.records.values()))]
 
+    def _has_loss_hint(self, record: Database) -> bool:
+        with self._state() as state:
+            stored = stored_operation(state, record.domain, record.name, record.operation.id)
+        return any("--accept-loss" in each for each in stored.operation.details)
+
     def _repair(self, record: Database) -> tuple | None:
         """Return the next command that a database needs."""
         name, operation, lrp = record.name, record.operation, self.checks.lrps.get(record.name)
         with self._state() as state:
             volume = lookup.parts_of(state, record).volume or Volume()
+        if operation.state == _Operation.STUCK and not lrp and self._has_loss_hint(record):
+            return User.accept_loss, name
         if lrp and lrp.stopped:
             return User.start, name
         if lrp and BROKEN in lrp.definition.environment_variables:

@@ -25,7 +25,7 @@ from diegod.rpc.methods.resources import VolumeApi
 from diegod.v1.backup_pb2 import BackupDestination
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import ControlLrpRequest
-from diegod.v1.volume_pb2 import RecoverVolumeRequest
+from diegod.v1.volume_pb2 import RecoverVolumeRequest, RemoveVolumeRequest
 from diegod.world.ids import SeededIds
 from tests.sim.databases.checks import CHANGE, DOMAIN, DatabaseChecks, databases_of
 from tests.sim.databases.servers import BROKEN
@@ -114,6 +114,10 @@ class User(Caller):
         """Run `volume recover`, for a directory that was lost before its first backup."""
         request = RecoverVolumeRequest(name=volume_name(DOMAIN, name))
         await VolumeApi.RECOVER.call(self._client.connection.cluster, request)
+
+    async def accept_loss(self, name: str) -> None:
+        request = RemoveVolumeRequest(name=volume_name(DOMAIN, name), accept_loss=True)
+        await VolumeApi.REMOVE.call(self._client.connection.cluster, request)
 
     async def remove(self, name: str) -> None:
         await operations.remove_database(self, self._client, name, delete_data=False)
