@@ -132,7 +132,8 @@ class _Backend(SimBackend):
             if await self._ring.until(is_running, 2.0, 0.05):
                 await server.serve()
 
-        if [*container.spec.argv] in (SINGLE, MEMBER) and handle not in servers.by_handle:
+        earlier = servers.by_handle.get(handle)  # a rebooted machine can start an instance again
+        if [*container.spec.argv] in (SINGLE, MEMBER) and not (earlier and earlier.is_running()):
             name = self._ring.history.instances[handle.removeprefix("l-")][0]
             server = servers.by_handle[handle] = Server(servers, name, container.spec, is_running)
             if BROKEN not in container.spec.env:

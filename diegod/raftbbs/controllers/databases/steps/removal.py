@@ -95,22 +95,27 @@ def remove_server(work: DatabaseWork) -> Steps[None]:
 
 
 def delete_volume(work: DatabaseWork) -> Steps[None]:
-    """Wait until the cells have deleted the data, which frees the volume's name."""
-    while volume := work.database.parts.volume:
-        hint = f"If its machine or disk is gone: diegod volume rm {volume.name} --accept-loss"
+    while work.database.parts.has_volume:
         try:
-            if not volume.removing:
-                yield from call(VolumeApi.REMOVE, RemoveVolumeRequest(name=volume.name))
+            yield from call(VolumeApi.REMOVE, RemoveVolumeRequest(name=work.database.volume_name))
         except DomainError as error:
             why = f"the server of {work.name} is removed, but not its data"
-            details = (
-                [error.message, hint] if work.database.volume.absent_cells else [error.message]
-            )
-            is_lasting = error.reason is Reason.RESOURCE_CONFLICT
-            yield blocked(DeployError(error.reason, why, details), is_stuck=is_lasting)
-        else:
-            why = f"volume {volume.name} is still being deleted"
-            yield Wait(why, DeployError(Reason.RESOURCE_CONFLICT, why, [hint]))
+            hints = [_loss_hint(work)] if work.database.volume.absent_cells else []
+            problem = DeployError(error.reason, why, [error.message, *hints])
+            yield blocked(problem, is_stuck=error.reason is Reason.RESOURCE_CONFLICT)
+    yield from await_deleted_volume(work)
+
+
+def await_deleted_volume(work: DatabaseWork) -> Steps[None]:
+    """Wait until the cells have deleted the data, which frees the volume's name."""
+    while work.database.volume.volume.removing:
+        why = f"volume {work.database.volume_name} is still being deleted"
+        yield Wait(why, DeployError(Reason.RESOURCE_CONFLICT, why, [_loss_hint(work)]))
+
+
+def _loss_hint(work: DatabaseWork) -> str:
+    command = f"diegod volume rm {work.database.volume_name} --accept-loss"
+    return f"If its machine or disk is gone: {command}"
 
 
 def remove_secret(work: DatabaseWork) -> Steps[None]:

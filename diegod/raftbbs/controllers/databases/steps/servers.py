@@ -7,8 +7,9 @@ from diegod.models.databases.records import set_configuration
 from diegod.models.errors import DomainError, Reason
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.raftbbs.api.workloads.lrps import latest_definition
-from diegod.raftbbs.controllers.databases.actions import Steps, Wait, call
+from diegod.raftbbs.controllers.databases.actions import Steps, call
 from diegod.raftbbs.controllers.databases.steps.capacity import quota_mb
+from diegod.raftbbs.controllers.databases.steps.removal import await_deleted_volume
 from diegod.raftbbs.controllers.databases.steps.rollouts import await_rollout
 from diegod.raftbbs.controllers.databases.steps.secrets import set_keys
 from diegod.raftbbs.controllers.databases.steps.valkey_repair import save_transactions
@@ -24,8 +25,7 @@ from diegod.v1.volume_pb2 import CreateVolumeRequest, UpdateVolumeRequest
 
 
 def create_volume(work: DatabaseWork) -> Steps[None]:
-    while work.database.volume.volume.removing:
-        yield Wait("its earlier volume is being deleted")
+    yield from await_deleted_volume(work)
     if not work.database.parts.has_volume:
         request = CreateVolumeRequest(name=work.database.volume_name, domain=work.domain)
         request.size_mb = work.change.size_mb or DEFAULT_VOLUME_MB
