@@ -155,8 +155,8 @@ def cancel(client, name):
 
 
 def has_volume(client, name):
-    shown = client.run(f"volume show {volume_name('default', name)} -o json", check=False)
-    return not shown.returncode and "removing" not in shown.stdout
+    volumes = (each["volume"] for each in client.records("volume ls"))
+    return volume_name("default", name) in {x["name"] for x in volumes if not x.get("removing")}
 
 
 def lost_writes(db, name):
