@@ -12,12 +12,14 @@ from diegod.models.lifecycle.canaries import revision_with_share
 from diegod.models.lifecycle.standbys import STANDBYS
 from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core import stored_text
+from diegod.raftbbs.core.databases.lookup import database_key
 from diegod.raftbbs.core.decision import Decision, Refused, changed
 from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.guards import not_found, stale_row
 from diegod.raftbbs.core.lrps import routes, versions
 from diegod.raftbbs.core.lrps.desired import being_removed
 from diegod.raftbbs.core.view import CommandContext, View
+from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
 from diegod.v1.record_pb2 import DesiredLrp, LrpVersion, Rollout
 
@@ -50,6 +52,8 @@ def _has_other_bindings(view: View, desired: DesiredLrp) -> bool:
         secrets = LrpDefinition.FromString(encoded).secrets
         return {each.name for each in secrets if is_binding_secret(each.name)}
 
+    if not any(view.scan(Database, database_key(desired.domain, ""))):
+        return False
     return bindings(desired.rollout.way_back_revision) != bindings(desired.definition_revision)
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from diegod.engines.postgres import POSTGRES
 from diegod.models.errors import Reason
 from tests.unit.raftbbs.bbs import an_lrp
 from tests.unit.raftbbs.core.databases.stored_shop import desire
@@ -26,6 +27,8 @@ def test_a_finished_switch_is_not_rolled_back(tmp_path, cluster_format, secrets,
 
     board = ReplicaBoard.open(tmp_path, cluster_format=cluster_format)
     board.with_brain()
+    secret = {"domain": "default", "name": "db_two", "values": {POSTGRES.data_format: b"1"}}
+    assert not board.say("user/ann", save_secret=secret).reason
     for number, name in enumerate(secrets):
         url = {"name": name, "key": "url", "environment_variable": "URL"}
         assert not board.say(
