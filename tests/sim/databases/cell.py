@@ -151,22 +151,24 @@ class _Backend(SimBackend):
 class _Commands(ContainerService):
     def __init__(self, cell: DatabaseCell) -> None:
         super().__init__(cell.name, cell.agent)
-        self._servers = cell.servers
+        self._cell = cell
 
     def _start_session(self, begin, caller) -> ResumableSession:
-        return _Session(self._servers.by_handle[self._container(begin).handle], [*begin.command])
+        server = self._cell.servers.by_handle[self._container(begin).handle]
+        return _Session(self._cell, server, [*begin.command])
 
 
 class _Session(ResumableSession):
-    """As on a real cell, its command continues for a while after the caller is lost."""
+    """As on a real cell, its command continues after the caller or the agent is lost."""
 
-    def __init__(self, server: Server, command: list[str]) -> None:
-        self._server, self._command, self._given = server, command, b""
+    def __init__(self, cell: DatabaseCell, server: Server, command: list[str]) -> None:
+        self._cell, self._server, self._command, self._given = cell, server, command, b""
         super().__init__(RateLimiter(), RECONNECT_TIMEOUT_S)
 
     async def _serve(self) -> ExecEnd:
         await self._feed(self, stops_at_end=True)
-        status, output = await self._server.run(self._command, self._given.decode())
+        running = self._cell.os.spawn(self._server.run(self._command, self._given.decode()))
+        status, output = await asyncio.shield(running)
         if output:
             await self._side.tell(ExecReply(output=output.encode()))
         return ExecEnd(exit_status=status)

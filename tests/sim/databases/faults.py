@@ -50,7 +50,7 @@ class DatabaseNemesis(Nemesis):
     def _lose(self, cell: DatabaseCell, *, with_disk: bool) -> None:
         self._count("machine lost", took_place=True)
         cell.lose_machine()
-        if with_disk:
+        if with_disk and not self._ring.faults["disk lost"]:  # three members survive only one
             self._count("disk lost", took_place=True)
             shutil.rmtree(cell.volumes_directory, ignore_errors=True)
         self._ring.revive_later(cell, self._chance.choice((3.0, 20.0, 40.0)))
