@@ -19,6 +19,7 @@ from diegod.models.timestamps import nanoseconds, stamp
 from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.databases import lookup
 from diegod.raftbbs.core.databases.following import confirm_packages, followed, new_record
+from diegod.raftbbs.core.databases.inference import set_operation
 from diegod.raftbbs.core.decision import Decision, Record, RecordsKept, Refused
 from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.record_kind import BBS, USER, CommandRule, RecordKind
@@ -121,9 +122,10 @@ def save(view: View, command: c.SaveDatabaseOperation, context: CommandContext) 
     if not is_active(operation):
         parts = lookup.parts_of(view, record)
         _record_end(record, stored)
-        if RESTORING_KEY in parts.secret.keys and not record.operation.kind:  # it was cancelled
-            record.operation.kind, record.operation.by = _Operation.RESTORE, operation.by
-            record.operation.since.CopyFrom(operation.since)
+        if RESTORING_KEY in parts.secret.keys and not record.operation.kind:  # a cancelled restore
+            set_operation(
+                record, _Operation(kind=_Operation.RESTORE), operation.since, operation.by
+            )
         record = followed(record, parts, parts, stamp(context.at_ns), operation.by)
     return RecordsKept((stored, record), context.revision)
 

@@ -77,7 +77,7 @@ PLANS: Mapping[int, Sequence[Step]] = {
         recovery.stop_lost_members,
         recovery.replace_directories,
         recovery.await_directories,
-        recovery.retry_servers,
+        recovery.restart_crashed_servers,
         recovery.await_servers,
         replication.await_protection,
         recovery.report_result,

@@ -65,7 +65,7 @@ def await_directories(work: DatabaseWork) -> Steps[None]:
     yield from refills.await_refill(work)
 
 
-def retry_servers(work: DatabaseWork) -> Steps[None]:
+def restart_crashed_servers(work: DatabaseWork) -> Steps[None]:
     """On a machine that has lost only its disk, a server has crashed and now waits to restart."""
     if (server := work.database.parts.server) is None:
         return
