@@ -198,3 +198,27 @@ class Volumes:
         request = volume_pb2.ListVolumeBackupsRequest(name=name, index=index)
         replies = VolumeApi.LIST_BACKUPS.stream(self._cluster, request)
         return [backup async for reply in replies for backup in reply.backups]
+
+    async def all_backups(
+        self, name: str, *, index: int = 0, only_local: bool = False
+    ) -> volume_pb2.ListVolumeBackupsReply:
+        """Return the local and the off-site `backups` of one directory, oldest first.
+
+        A local backup has a `cell_id`. `problems` names the repositories that could not be read.
+        """
+        request = volume_pb2.ListVolumeBackupsRequest(
+            name=name, index=index, with_local=True, only_local=only_local
+        )
+        found = volume_pb2.ListVolumeBackupsReply()
+        async for reply in VolumeApi.LIST_BACKUPS.stream(self._cluster, request):
+            found.MergeFrom(reply)
+        return found
+
+    async def back_up(self, name: str, *, index: int = 0) -> volume_pb2.VolumeBackup:
+        """Take a local backup of one directory, and return it. Thinning spares it for a week.
+
+        If the files have not changed since the newest backup, return that one.
+        """
+        request = volume_pb2.BackUpVolumeRequest(name=name, index=index)
+        (backup,) = [each async for each in VolumeApi.BACK_UP.stream(self._cluster, request)]
+        return backup

@@ -296,6 +296,8 @@ class Volume(_message.Message):
     MAX_LOSS_MS_FIELD_NUMBER: _builtins.int
     SET_ASIDE_FIELD_NUMBER: _builtins.int
     REPLICATED_BY_FIELD_NUMBER: _builtins.int
+    LOCAL_BACKUPS_FIELD_NUMBER: _builtins.int
+    DISPOSABLE_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     """The domain whose workloads may mount it"""
@@ -322,6 +324,8 @@ class Volume(_message.Message):
     """The database whose members copy the data between the directories. Each directory is on another machine, has no
     off-site backup, and starts empty after a rebuild.
     """
+    disposable: _builtins.bool
+    """It holds a preview's data or scratch data, so it gets no local backups and is not set aside."""
     @_builtins.property
     def folders(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeFolder]: ...
     @_builtins.property
@@ -338,6 +342,8 @@ class Volume(_message.Message):
 
     @_builtins.property
     def set_aside(self) -> _containers.RepeatedCompositeFieldContainer[Global___SetAsideData]: ...
+    @_builtins.property
+    def local_backups(self) -> _containers.RepeatedCompositeFieldContainer[Global___LocalBackups]: ...
     def __init__(
         self,
         *,
@@ -360,14 +366,66 @@ class Volume(_message.Message):
         max_loss_ms: _builtins.int = ...,
         set_aside: _abc.Iterable[Global___SetAsideData] | None = ...,
         replicated_by: _builtins.str = ...,
+        local_backups: _abc.Iterable[Global___LocalBackups] | None = ...,
+        disposable: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "provenance", b"provenance"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "created_at", b"created_at", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "folders", b"folders", "given_up_indexes", b"given_up_indexes", "max_loss_ms", b"max_loss_ms", "name", b"name", "origin", b"origin", "placed_with", b"placed_with", "provenance", b"provenance", "removing", b"removing", "replicas", b"replicas", "replicated_by", b"replicated_by", "set_aside", b"set_aside", "shared", b"shared", "size_mb", b"size_mb", "volume_id", b"volume_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "created_at", b"created_at", "disposable", b"disposable", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "folders", b"folders", "given_up_indexes", b"given_up_indexes", "local_backups", b"local_backups", "max_loss_ms", b"max_loss_ms", "name", b"name", "origin", b"origin", "placed_with", b"placed_with", "provenance", b"provenance", "removing", b"removing", "replicas", b"replicas", "replicated_by", b"replicated_by", "set_aside", b"set_aside", "shared", b"shared", "size_mb", b"size_mb", "volume_id", b"volume_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___Volume: _TypeAlias = Volume  # noqa: Y015
+
+@_typing.final
+class LocalBackups(_message.Message):
+    """The backups of one directory on a cell's own disk. They are lost with that disk."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CELL_ID_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    COUNT_FIELD_NUMBER: _builtins.int
+    OLDEST_AT_FIELD_NUMBER: _builtins.int
+    NEWEST_AT_FIELD_NUMBER: _builtins.int
+    SIZE_MB_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    SHORTENED_AT_FIELD_NUMBER: _builtins.int
+    cell_id: _builtins.str
+    """After a move, the former cell retains its backups for a week"""
+    index: _builtins.int
+    count: _builtins.int
+    size_mb: _builtins.int
+    """The disk space that they use together"""
+    problem: _builtins.str
+    """Why the last backup failed or was skipped. Empty: it succeeded"""
+    @_builtins.property
+    def oldest_at(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def newest_at(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def shortened_at(self) -> _timestamp_pb2.Timestamp:
+        """When the cell last deleted one early, for lack of disk space. Unset after a week"""
+
+    def __init__(
+        self,
+        *,
+        cell_id: _builtins.str = ...,
+        index: _builtins.int = ...,
+        count: _builtins.int = ...,
+        oldest_at: _timestamp_pb2.Timestamp | None = ...,
+        newest_at: _timestamp_pb2.Timestamp | None = ...,
+        size_mb: _builtins.int = ...,
+        problem: _builtins.str = ...,
+        shortened_at: _timestamp_pb2.Timestamp | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["newest_at", b"newest_at", "oldest_at", b"oldest_at", "shortened_at", b"shortened_at"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "count", b"count", "index", b"index", "newest_at", b"newest_at", "oldest_at", b"oldest_at", "problem", b"problem", "shortened_at", b"shortened_at", "size_mb", b"size_mb"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___LocalBackups: _TypeAlias = LocalBackups  # noqa: Y015
 
 @_typing.final
 class VolumeFolder(_message.Message):
@@ -754,18 +812,23 @@ class VolumeRefill(_message.Message):
     NEW_GENERATION_FIELD_NUMBER: _builtins.int
     REPLACE_FIELD_NUMBER: _builtins.int
     PROBLEM_FIELD_NUMBER: _builtins.int
+    SOURCE_FIELD_NUMBER: _builtins.int
+    SOURCE_INDEX_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     """The cell that restores it. Empty: the brain has not chosen one yet"""
     snapshot_id: _builtins.str
     """Empty: the newest backup of the directory's generation"""
     task_guid: _builtins.str
-    """The task that restores the files. Empty: the cell reads the off-site repository"""
+    """The task that restores the files. Empty: the cell reads its local backups or the off-site repository"""
     new_generation: _builtins.bool
     """Start a new generation, so that retention removes no backup of the old one"""
     replace: _builtins.bool
     """The old directory is intact, and is deleted after the refill"""
     problem: _builtins.str
     """Why the refill has not finished"""
+    source: _builtins.str
+    """With `snapshot_id`: the volume of the same domain whose backup it is. Empty: this volume"""
+    source_index: _builtins.int
     def __init__(
         self,
         *,
@@ -775,10 +838,12 @@ class VolumeRefill(_message.Message):
         new_generation: _builtins.bool = ...,
         replace: _builtins.bool = ...,
         problem: _builtins.str = ...,
+        source: _builtins.str = ...,
+        source_index: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "new_generation", b"new_generation", "problem", b"problem", "replace", b"replace", "snapshot_id", b"snapshot_id", "task_guid", b"task_guid"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "new_generation", b"new_generation", "problem", b"problem", "replace", b"replace", "snapshot_id", b"snapshot_id", "source", b"source", "source_index", b"source_index", "task_guid", b"task_guid"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -548,6 +548,62 @@ class ListVolumeBackupsRequest(_message.Message):
 
     NAME_FIELD_NUMBER: _builtins.int
     INDEX_FIELD_NUMBER: _builtins.int
+    WITH_LOCAL_FIELD_NUMBER: _builtins.int
+    ONLY_LOCAL_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    index: _builtins.int
+    with_local: _builtins.bool
+    """Also list the backups on the cells' own disks"""
+    only_local: _builtins.bool
+    """List only those. It does not read the off-site repository, so it is quick"""
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        index: _builtins.int = ...,
+        with_local: _builtins.bool = ...,
+        only_local: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["index", b"index", "name", b"name", "only_local", b"only_local", "with_local", b"with_local"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListVolumeBackupsRequest: _TypeAlias = ListVolumeBackupsRequest  # noqa: Y015
+
+@_typing.final
+class ListVolumeBackupsReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    BACKUPS_FIELD_NUMBER: _builtins.int
+    PROBLEMS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def backups(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeBackup]: ...
+    @_builtins.property
+    def problems(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """With local backups: why a repository's backups are not in the list"""
+
+    def __init__(
+        self,
+        *,
+        backups: _abc.Iterable[Global___VolumeBackup] | None = ...,
+        problems: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "problems", b"problems"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListVolumeBackupsReply: _TypeAlias = ListVolumeBackupsReply  # noqa: Y015
+
+@_typing.final
+class BackUpVolumeRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     index: _builtins.int
     def __init__(
@@ -562,27 +618,7 @@ class ListVolumeBackupsRequest(_message.Message):
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-Global___ListVolumeBackupsRequest: _TypeAlias = ListVolumeBackupsRequest  # noqa: Y015
-
-@_typing.final
-class ListVolumeBackupsReply(_message.Message):
-    DESCRIPTOR: _descriptor.Descriptor
-
-    BACKUPS_FIELD_NUMBER: _builtins.int
-    @_builtins.property
-    def backups(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeBackup]: ...
-    def __init__(
-        self,
-        *,
-        backups: _abc.Iterable[Global___VolumeBackup] | None = ...,
-    ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
-    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups"]  # noqa: Y015
-    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
-
-Global___ListVolumeBackupsReply: _TypeAlias = ListVolumeBackupsReply  # noqa: Y015
+Global___BackUpVolumeRequest: _TypeAlias = BackUpVolumeRequest  # noqa: Y015
 
 @_typing.final
 class VolumeBackup(_message.Message):
@@ -596,6 +632,7 @@ class VolumeBackup(_message.Message):
     ENTRIES_FIELD_NUMBER: _builtins.int
     FILE_BYTES_FIELD_NUMBER: _builtins.int
     HOLE_BYTES_FIELD_NUMBER: _builtins.int
+    CELL_ID_FIELD_NUMBER: _builtins.int
     id: _builtins.str
     """The id of its restic snapshot"""
     cluster_id: _builtins.str
@@ -607,6 +644,8 @@ class VolumeBackup(_message.Message):
     file_bytes: _builtins.int
     hole_bytes: _builtins.int
     """The part of `file_bytes` that takes no disk space"""
+    cell_id: _builtins.str
+    """The cell on whose disk it is, and which alone can restore it. Empty: it is off-site"""
     @_builtins.property
     def taken_at(self) -> _timestamp_pb2.Timestamp: ...
     def __init__(
@@ -620,10 +659,11 @@ class VolumeBackup(_message.Message):
         entries: _builtins.int = ...,
         file_bytes: _builtins.int = ...,
         hole_bytes: _builtins.int = ...,
+        cell_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["taken_at", b"taken_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "consistent", b"consistent", "entries", b"entries", "file_bytes", b"file_bytes", "generation", b"generation", "hole_bytes", b"hole_bytes", "id", b"id", "taken_at", b"taken_at"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "cluster_id", b"cluster_id", "consistent", b"consistent", "entries", b"entries", "file_bytes", b"file_bytes", "generation", b"generation", "hole_bytes", b"hole_bytes", "id", b"id", "taken_at", b"taken_at"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -667,10 +707,13 @@ class VolumeStatus(_message.Message):
     DATABASE_FIELD_NUMBER: _builtins.int
     BACKED_UP_INDEXES_FIELD_NUMBER: _builtins.int
     HAS_KEY_BACKUP_FIELD_NUMBER: _builtins.int
+    GETS_LOCAL_BACKUPS_FIELD_NUMBER: _builtins.int
     has_offsite_repository: _builtins.bool
     """Off-site backups are set up, and they include volumes of its driver"""
     has_key_backup: _builtins.bool
     """Only if `with_databases` was set: a usable off-site backup of the store has the secret of its database, with the key of the archive"""
+    gets_local_backups: _builtins.bool
+    """Its cells back it up to their own disks"""
     @_builtins.property
     def volume(self) -> _record_pb2.Volume: ...
     @_builtins.property
@@ -734,10 +777,11 @@ class VolumeStatus(_message.Message):
         database: Global___DatabaseStatus | None = ...,
         backed_up_indexes: _abc.Iterable[_builtins.int] | None = ...,
         has_key_backup: _builtins.bool = ...,
+        gets_local_backups: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["database", b"database", "volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent_cells", b"absent_cells", "backed_up_indexes", b"backed_up_indexes", "cell_addresses", b"cell_addresses", "database", b"database", "due_indexes", b"due_indexes", "has_key_backup", b"has_key_backup", "has_offsite_repository", b"has_offsite_repository", "lrps", b"lrps", "missing_cells", b"missing_cells", "moves", b"moves", "refill_tasks", b"refill_tasks", "replication", b"replication", "tasks", b"tasks", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent_cells", b"absent_cells", "backed_up_indexes", b"backed_up_indexes", "cell_addresses", b"cell_addresses", "database", b"database", "due_indexes", b"due_indexes", "gets_local_backups", b"gets_local_backups", "has_key_backup", b"has_key_backup", "has_offsite_repository", b"has_offsite_repository", "lrps", b"lrps", "missing_cells", b"missing_cells", "moves", b"moves", "refill_tasks", b"refill_tasks", "replication", b"replication", "tasks", b"tasks", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

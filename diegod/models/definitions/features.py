@@ -51,6 +51,8 @@ MOUNT_OPTIONS = "mount-options"
 FILE_LAYERS = "file-layers"
 #: The cell backs up volumes to the off-site repository, and refills them.
 VOLUME_REFILLS = "volume-refills"
+#: The cell backs up volumes to its own disk, and refills one from the backup of another.
+LOCAL_BACKUPS = "local-backups"
 #: The cell stores replicated volumes. It reports this only while its host has btrfs.
 REPLICATED_VOLUMES = "replicated-volumes"
 #: The cell stores a task's `output_image`.
@@ -240,7 +242,7 @@ CELL_FEATURES = frozenset(
         *_PREDICATE_BY_FEATURE,
         *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS, PORT_FILTER),
         *(DETACHED_EXEC, FILE_CONTENT, NESTED_IMAGE_VOLUMES, CONFINED_DOMAINS, API_SOCKET),
-        *(FILE_EDITS, BACKGROUND_PROCESSES, DEFAULT_ISOLATION),
+        *(FILE_EDITS, BACKGROUND_PROCESSES, DEFAULT_ISOLATION, LOCAL_BACKUPS),
     }
 )
 ROUTER_FEATURES = frozenset({*_FEATURE_BY_ROUTE_FIELD.values(), CANARY_SHARE})

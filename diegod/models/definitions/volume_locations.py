@@ -17,6 +17,8 @@ from diegod.v1.volume_pb2 import VolumeStatus
 LOCAL = "local"
 #: The root file system of the tasks that back up and restore volumes.
 RESTIC_ROOTFS = "preloaded:restic"
+#: The `folder_id` of a new directory until its first refill has finished.
+UNFILLED = "unfilled"
 _GENERATION_DIGITS = 12
 
 

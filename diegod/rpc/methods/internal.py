@@ -51,6 +51,11 @@ class VolumeBackupApi:
         volume_backup_pb2.ListCellVolumeBackupsRequest, volume_pb2.ListVolumeBackupsReply, MEMBERS,
         100.0, repeatable=True, served_by="cell",
     )  # fmt: skip
+    BACK_UP = Method(
+        "diegod.internal.v1.VolumeBackupService/BackUp", volume_pb2.BackUpVolumeRequest,
+        volume_pb2.VolumeBackup, MEMBERS, None, repeatable=True, reply_stream=True,
+        served_by="cell", is_transfer=True,
+    )  # fmt: skip
 
 
 class ReplicatedVolumeApi:

@@ -48,6 +48,10 @@ class VolumeApi:
         volume_pb2.ListVolumeBackupsReply, CLIENTS, 120.0, repeatable=True,
         permission=UserAccess.DOMAIN_OPERATOR, reply_stream=True,
     )  # fmt: skip
+    BACK_UP = Method(
+        "diegod.v1.VolumeService/BackUp", volume_pb2.BackUpVolumeRequest, volume_pb2.VolumeBackup,
+        CLIENTS, None, repeatable=True, permission=UserAccess.DOMAIN_OPERATOR, reply_stream=True,
+    )  # fmt: skip
     GIVE_UP_FOLDER = write_method(
         "diegod.v1.VolumeService/GiveUpFolder", volume_pb2.GiveUpVolumeFolderRequest,
         volume_pb2.GiveUpVolumeFolderReply, UserAccess.DOMAIN_OPERATOR, removes=True,

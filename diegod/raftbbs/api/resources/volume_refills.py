@@ -16,6 +16,10 @@ def refill_problems(refill: VolumeRefill) -> Iterator[Problem]:
     yield from rules.domain("refill.cell_id", refill.cell_id)
     if refill.task_guid:
         yield from rules.guid("refill.task_guid", refill.task_guid)
+    if refill.source:
+        yield from rules.guid("refill.source", refill.source)
+        if not (refill.snapshot_id or refill.task_guid):
+            yield Problem("refill.snapshot_id", "is required with a source")
     if not _SNAPSHOT_ID.fullmatch(refill.snapshot_id):
         yield Problem("refill.snapshot_id", "must have at most 64 hexadecimal digits")
 

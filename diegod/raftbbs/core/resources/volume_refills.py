@@ -9,12 +9,18 @@ a failed refill changes nothing, and a cell that returns in time continues with 
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.databases.members import replace_command
-from diegod.models.definitions.features import REPLICATED_VOLUMES, VOLUME_REFILLS
-from diegod.models.definitions.volume_locations import has_driver, refill_state
+from diegod.models.definitions.features import LOCAL_BACKUPS, REPLICATED_VOLUMES, VOLUME_REFILLS
+from diegod.models.definitions.volume_locations import (
+    UNFILLED,
+    directory_of,
+    has_driver,
+    refill_state,
+)
 from diegod.models.errors import Reason
 from diegod.models.replication.text import unavailable_state
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed
+from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import Carried
 from diegod.raftbbs.core.replication.lifecycle import distrust_restored
@@ -28,26 +34,32 @@ def recover(view: View, command: c.RecoverVolume, context: CommandContext) -> De
 
     A second request replaces the first, so a user can choose another backup or cell.
     """
-    found = find_directory(view, command.name, command.index)
-    if isinstance(found, Refused):
-        return found
-    volume, folder = found
-    refill, subject = command.refill, f"directory {folder.index} of volume {volume.name}"
+    volume, refill = view.volume(command.name), command.refill
+    if volume is None or volume.removing:
+        return not_found("volume", command.name)
+    folder, subject = directory_of(volume, command.index), f"directory {command.index} of volume"
+    if folder is None and not (_has_source(view, refill) and refill.cell_id):
+        return not_found(subject, volume.name)
+    if folder is None:
+        folder = volume.folders.add(index=command.index, cell_id=refill.cell_id, folder_id=UNFILLED)
+    subject += f" {volume.name}"
     if volume.shared:
         return conflict(f"{subject} cannot be refilled: it is in shared storage")
     if volume.replicated_by:
         fix = f"Use diegod db restore, or for a lost machine: {replace_command(volume)}"
         return conflict(f"{subject} belongs to a replicated database. {fix}")
-    is_intact = not folder.lost and present_cell(view, folder.cell_id) is not None
+    has_data = not folder.lost and folder.folder_id != UNFILLED
+    is_intact = has_data and present_cell(view, folder.cell_id) is not None
     if is_intact and not refill.replace:
         return conflict(f"{subject} is not lost: it is on cell {folder.cell_id}")
     if refill.replace and (not is_intact or folder.moving_to):
         return conflict(f"{subject} cannot be replaced: it is lost or is being moved")
     cell_id = folder.cell_id if refill.replace else refill.cell_id
-    if refusal := _reject_target(view, volume, cell_id):
+    if refusal := _reject_target(view, volume, cell_id, refill):
         return refusal
     _request(folder, refill, context.revision)
     folder.refill.cell_id = cell_id
+    folder.refill.new_generation |= _has_source(view, refill)
     return changed(volume)
 
 
@@ -60,7 +72,7 @@ def assign(view: View, command: c.AssignRefill, context: CommandContext) -> Deci
         return conflict(f"volume {volume.name} has changed")
     if not folder.HasField("refill") or folder.refill.replace:
         return conflict(f"directory {folder.index} of volume {volume.name} needs no cell")
-    if refusal := _reject_target(view, volume, command.target_cell_id):
+    if refusal := _reject_target(view, volume, command.target_cell_id, folder.refill):
         return refusal
     folder.refill.cell_id, folder.refill.problem = command.target_cell_id, command.problem
     folder.move = context.revision
@@ -126,6 +138,27 @@ def report_backup(view: View, command: c.ReportVolumeBackup, context: CommandCon
     return changed(volume)
 
 
+def report_local_backups(
+    view: View, command: c.ReportLocalBackups, context: CommandContext
+) -> Decision:
+    volume, new = view.volume(command.name), command.backups
+    if volume is None or volume.volume_id != command.volume_id:
+        return not_found("volume", command.name)
+    if new.cell_id != context.caller_id:
+        return conflict(f"cell {context.caller_id} cannot report the backups of {new.cell_id}")
+    old = list(volume.local_backups)
+    entries = [x for x in old if (x.cell_id, x.index) != (new.cell_id, new.index)]
+    entries = [x for x in entries if view.cell(x.cell_id) is not None]
+    if new.count or new.problem or new.HasField("shortened_at"):
+        entries.append(new)
+    entries.sort(key=lambda each: (each.index, each.cell_id))
+    if entries == old:
+        return Unchanged(volume)
+    del volume.local_backups[:]
+    volume.local_backups.extend(entries)
+    return changed(volume)
+
+
 def reject_use(volume: Volume, folder: VolumeFolder | None) -> Refused | None:
     if folder is None:
         return None
@@ -143,6 +176,7 @@ def on_new_epoch(volume: Volume, opening: Opening, revision: int) -> Carried:
         return Carried.CHANGED if is_changed else Carried.UNCHANGED
     if volume.removing:
         return Carried.DROPPED
+    del volume.local_backups[:]
     if volume.replicated_by:  # its members restore one backup from their own repository
         volume.given_up_indexes[:] = sorted(
             {*volume.given_up_indexes, *(x.index for x in volume.folders)}
@@ -158,7 +192,7 @@ def on_new_epoch(volume: Volume, opening: Opening, revision: int) -> Carried:
 def _request(folder: VolumeFolder, refill: VolumeRefill, revision: int) -> None:
     folder.refill.CopyFrom(refill)
     folder.refill.SetInParent()
-    folder.move, folder.lost = revision, not refill.replace
+    folder.move, folder.lost = revision, not refill.replace and folder.folder_id != UNFILLED
     if folder.replication.quiescing:
         folder.replication.quiescing = False
     folder.moving_to = folder.move_problem = folder.restore_problem = folder.refill.problem = ""
@@ -178,30 +212,37 @@ def _finish(volume: Volume, folder: VolumeFolder, folder_id: str, context: Comma
     )
     if folder.replication.generation:
         new.replication.generation = folder.replication.generation
-    if not folder.refill.new_generation:
+    is_first = folder.folder_id == UNFILLED
+    if not (folder.refill.new_generation or is_first):
         new.first_folder_id = folder.first_folder_id or folder.folder_id
         if folder.HasField("backup"):
             new.backup.CopyFrom(folder.backup)
     if folder.refill.replace:
         new.copied_from = folder.folder_id
-    elif folder.index not in volume.given_up_indexes:
+    elif not is_first and folder.index not in volume.given_up_indexes:
         volume.given_up_indexes.append(folder.index)
     if volume.cell_id == folder.cell_id:
         volume.cell_id = context.caller_id
     folder.CopyFrom(new)
 
 
+def _has_source(view: View, refill: VolumeRefill) -> bool:
+    return bool(refill.source) and view.cluster_format() >= FORMAT_8  # For 0.6 only: the format
+
+
 def _is_assigned(folder: VolumeFolder, command: c.ReportRefill, cell_id: str) -> bool:
     return (folder.refill.cell_id, folder.move) == (cell_id, command.move)
 
 
-def _reject_target(view: View, volume: Volume, cell_id: str) -> Refused | None:
+def _reject_target(
+    view: View, volume: Volume, cell_id: str, refill: VolumeRefill
+) -> Refused | None:
     if not cell_id:
         return None
     cell = present_cell(view, cell_id)
     if cell is None:
         return Refused(Reason.CELL_MISSING, f"cell {cell_id} is missing")
-    if VOLUME_REFILLS not in cell.features:
+    if (LOCAL_BACKUPS if _has_source(view, refill) else VOLUME_REFILLS) not in cell.features:
         return conflict(f"cell {cell_id} cannot refill volumes: upgrade it")
     if not has_driver(cell.volume_drivers, volume.driver):
         return conflict(f"cell {cell_id} does not have the volume driver {volume.driver}")

@@ -13,10 +13,11 @@ from typing import Any
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.databases.members import machine_problem
-from diegod.models.definitions.volume_locations import has_driver
+from diegod.models.definitions.volume_locations import UNFILLED, has_driver
 from diegod.models.errors import Reason
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created, removed
+from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import BRAIN, CELL, USER, CommandRule, RecordKind
 from diegod.raftbbs.core.replication import failover, options, planning, primary, set_aside
@@ -82,10 +83,9 @@ def remove(view: View, command: c.RemoveVolume, context: CommandContext) -> Deci
         return not_found("volume", command.name)
     if volume.shared:
         return _remove_shared(volume, command)
-    present = [
-        folder for folder in volume.folders if not folder.lost and _is_present(view, folder.cell_id)
-    ]
-    absent = [folder.cell_id for folder in volume.folders if folder not in present]
+    filled = [folder for folder in volume.folders if folder.folder_id != UNFILLED]
+    present = [each for each in filled if not each.lost and _is_present(view, each.cell_id)]
+    absent = [folder.cell_id for folder in filled if folder not in present]
     if absent and not command.accept_loss:
         return Refused(
             Reason.RESOURCE_CONFLICT,
@@ -410,6 +410,9 @@ KIND = RecordKind(
         "assign_refill": CommandRule(BRAIN, volume_refills.assign, retry=_volume),
         "report_refill": CommandRule(CELL, volume_refills.report),
         "report_volume_backup": CommandRule(CELL, volume_refills.report_backup),
+        "report_local_backups": CommandRule(
+            CELL, volume_refills.report_local_backups, from_format=FORMAT_8
+        ),
         "update_volume": CommandRule(USER, options.update, retry=_volume),
         "accept_volume_loss": CommandRule(USER, failover.accept_loss, retry=_volume),
         "discard_set_aside": CommandRule(USER, set_aside.discard, retry=_volume),
