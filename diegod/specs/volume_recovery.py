@@ -1,6 +1,6 @@
-"""Chooses the backup that replaces a lost directory of a volume. Pure.
+"""Chooses the backup from which a directory of a volume is restored. Pure.
 
-`volume recover` and the controller of databases share these rules.
+`volume restore`, `volume recover` and the controller of databases share these rules.
 """
 
 from collections.abc import Collection, Sequence
@@ -8,11 +8,27 @@ from collections.abc import Collection, Sequence
 from diegod.models.definitions.volume_locations import recover_command
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
+from diegod.models.timestamps import nanoseconds
 from diegod.specs.volume_backups import FOLDER_PATH, PASSWORD, Repository, name_of
 from diegod.specs.volume_snapshots import BackupSource, VolumeSnapshot, backups_of
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Volume, VolumeFolder
-from diegod.v1.volume_pb2 import VolumeStatus
+from diegod.v1.volume_pb2 import VolumeBackup, VolumeStatus
+
+
+def newest_before(backups: Sequence[VolumeBackup], moment_s: float | None) -> VolumeBackup | None:
+    """Return the newest backup at or before a time, or the newest of all for None.
+
+    The moment of a backup is `taken_at.seconds`, and that moment always selects it. Any other time
+    selects a crash-consistent backup, if there is one. Of two copies, the local one is chosen.
+    """
+    earlier = [x for x in backups if moment_s is None or x.taken_at.seconds <= moment_s]
+    named = [each for each in earlier if each.taken_at.seconds == moment_s]
+    return max(
+        named or earlier,
+        key=lambda each: (each.consistent, nanoseconds(each.taken_at), bool(each.cell_id)),
+        default=None,
+    )
 
 
 def repository_of(backup_task: TaskDefinition) -> tuple[str, str] | None:
