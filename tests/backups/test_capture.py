@@ -12,16 +12,16 @@ from pathlib import Path
 
 import pytest
 
-from diegod.cellruntime.volumes.offsite import capture
-from diegod.cellruntime.volumes.offsite.capture import VolumeCapture
-from diegod.cellruntime.volumes.offsite.freezer import (
+from diegod.cellruntime.volumes.backups import capture
+from diegod.cellruntime.volumes.backups.capture import VolumeCapture
+from diegod.cellruntime.volumes.backups.freezer import (
     PauseError,
     control_file,
     frozen,
     is_frozen,
     thaw_recorded,
 )
-from diegod.cellruntime.volumes.offsite.mirror import DirectoryMirror
+from diegod.cellruntime.volumes.backups.mirror import DirectoryMirror
 from diegod.world import SystemClock
 from tests.cluster.waiting import until
 
@@ -43,7 +43,7 @@ while True:
 """
 PAUSE = """
 import asyncio, pathlib, sys
-from diegod.cellruntime.volumes.offsite.freezer import frozen
+from diegod.cellruntime.volumes.backups.freezer import frozen
 async def pause():
     async with frozen([pathlib.Path(sys.argv[1])], float(sys.argv[2]), pathlib.Path(sys.argv[3])):
         print(flush=True)

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from diegod.cellruntime.volumes.offsite.mirror import DirectoryMirror
-from diegod.cellruntime.volumes.offsite.repository import TOP, DomainRepositories
+from diegod.cellruntime.volumes.backups.mirror import DirectoryMirror
+from diegod.cellruntime.volumes.backups.repository import TOP, DomainRepositories
 from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryReply
 from diegod.models.backups.volumes import OffsiteVolumeError
 from diegod.restic.runner import Restic

@@ -54,7 +54,7 @@ STARTS_PROCESSES = {
     "diegod/world/async_programs.py",
     "diegod/cellruntime/container_access/files.py",
     "diegod/cellruntime/images/tools.py",
-    "diegod/cellruntime/volumes/offsite/freezer.py",
+    "diegod/cellruntime/volumes/backups/freezer.py",
     "diegod/cli/dev.py",
     "diegod/client/ssh/tunnel.py",
     CONTAINER_SYSTEM,

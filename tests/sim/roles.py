@@ -15,9 +15,9 @@ from diegod.cellruntime.agent import Agent
 from diegod.cellruntime.bbs_link.ping import CellPingService
 from diegod.cellruntime.checks.command import make_command_check
 from diegod.cellruntime.parts import AgentHost, CellParts
+from diegod.cellruntime.volumes.backups.refills import RestoreBackup, VolumeRefills
 from diegod.cellruntime.volumes.drivers import VolumeDrivers
 from diegod.cellruntime.volumes.manager import CellVolumes
-from diegod.cellruntime.volumes.offsite.refills import RestoreBackup, VolumeRefills
 from diegod.config.schema import BbsSettings
 from diegod.contracts.backend import Owner
 from diegod.node.cell_parts.volumes import VolumesOfBbs

@@ -11,7 +11,7 @@ from diegod.cellruntime.core.keys import InstanceKey, TaskKey
 from diegod.cellruntime.core.lifecycle import MAY_RUN
 from diegod.cellruntime.core.machine import CellMachine
 from diegod.cellruntime.core.work import Definition
-from diegod.cellruntime.volumes.offsite.freezer import PauseError, control_file, frozen
+from diegod.cellruntime.volumes.backups.freezer import PauseError, control_file, frozen
 from diegod.contracts.backend import BackendError, ContainerBackend
 from diegod.v1.record_pb2 import ActualLrp
 

@@ -52,10 +52,10 @@ from diegod.node.cell_parts.description import (
 )
 from diegod.node.cell_parts.images import logins_of, make_images
 from diegod.node.cell_parts.imported_images import KeptByBbs, open_kept_images
-from diegod.node.cell_parts.offsite_volumes import make_offsite_volumes
 from diegod.node.cell_parts.own_paths import own_paths
 from diegod.node.cell_parts.replication import make_replication
 from diegod.node.cell_parts.services import make_services
+from diegod.node.cell_parts.volume_backups import make_volume_backups
 from diegod.node.cell_parts.volume_drivers import make_volume_drivers
 from diegod.node.cell_parts.volumes import VolumesOfBbs
 from diegod.node.metrics.cell_metrics import CellFigures
@@ -209,7 +209,7 @@ class AssembledCell:
         self._volume_copies = VolumeCopies(
             cell_id, volumes, records, self.dialer, users, _in_thread
         )
-        self._backups, self._refills = make_offsite_volumes(
+        self._backups, self._refills = make_volume_backups(
             settings, self.data, agent, volumes, records, clock
         )
         self._replication = make_replication(

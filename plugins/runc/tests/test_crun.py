@@ -7,7 +7,7 @@ import termios
 from pathlib import Path
 
 import pytest
-from diegod.cellruntime.volumes.offsite.freezer import control_file, frozen
+from diegod.cellruntime.volumes.backups.freezer import control_file, frozen
 from diegod.contracts.backend import (
     BackendError,
     ContainerOptions,

@@ -20,12 +20,12 @@ from contextlib import suppress
 from pathlib import Path
 
 from diegod.cellruntime.disk import directory_size
+from diegod.cellruntime.volumes.backups.repository import TOP
 from diegod.cellruntime.volumes.btrfs.holes import HoleRestorer
 from diegod.cellruntime.volumes.btrfs.ioctls import is_subvolume, subvolume_info
 from diegod.cellruntime.volumes.btrfs.programs import PART_BYTES, run, running
 from diegod.cellruntime.volumes.btrfs.quotas import PoolQuotas
 from diegod.cellruntime.volumes.markers import MARKER_FILE
-from diegod.cellruntime.volumes.offsite.repository import TOP
 from diegod.cellruntime.volumes.replication.history import SnapshotId
 from diegod.cellruntime.volumes.replication.interfaces import CopyContents, PoolError
 from diegod.cellruntime.volumes.replication.record import CopyRecord

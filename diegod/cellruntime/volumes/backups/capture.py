@@ -14,8 +14,8 @@ from contextlib import AbstractAsyncContextManager
 from typing import NamedTuple
 
 from diegod.cellruntime.layers.seeding import sync_file_system
-from diegod.cellruntime.volumes.offsite.freezer import PauseError, too_slow
-from diegod.cellruntime.volumes.offsite.mirror import DirectoryMirror
+from diegod.cellruntime.volumes.backups.freezer import PauseError, too_slow
+from diegod.cellruntime.volumes.backups.mirror import DirectoryMirror
 from diegod.models.timestamps import NS_PER_S
 from diegod.world import Clock
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from diegod.cellruntime.volumes.offsite.mirror import DirectoryMirror
+from diegod.cellruntime.volumes.backups.mirror import DirectoryMirror
 
 EVERYTHING_SETTLED = 1 << 62
 

@@ -18,12 +18,10 @@ from typing import Any, NamedTuple, Protocol
 
 import structlog
 
-from diegod.cellruntime.volumes.database_report import read_report
-from diegod.cellruntime.volumes.manager import CellVolumes, reject_half_restored
-from diegod.cellruntime.volumes.offsite.capture import CaptureResult, VolumeCapture
-from diegod.cellruntime.volumes.offsite.mirror import DirectoryMirror
-from diegod.cellruntime.volumes.offsite.refills import PROBLEM_CHARACTERS_MAX, RefillRecords
-from diegod.cellruntime.volumes.offsite.repository import (
+from diegod.cellruntime.volumes.backups.capture import CaptureResult, VolumeCapture
+from diegod.cellruntime.volumes.backups.mirror import DirectoryMirror
+from diegod.cellruntime.volumes.backups.refills import PROBLEM_CHARACTERS_MAX, RefillRecords
+from diegod.cellruntime.volumes.backups.repository import (
     TOP,
     DomainRepositories,
     DomainRepository,
@@ -31,6 +29,8 @@ from diegod.cellruntime.volumes.offsite.repository import (
     MissingRepositoryError,
     NoSpaceError,
 )
+from diegod.cellruntime.volumes.database_report import read_report
+from diegod.cellruntime.volumes.manager import CellVolumes, reject_half_restored
 from diegod.cellruntime.volumes.users import DirectoryKey, DirectoryUsers
 from diegod.contracts.backend import BackendError
 from diegod.database_tools.layout import TABLE_DIRECTORY

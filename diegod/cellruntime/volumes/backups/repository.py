@@ -13,7 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from diegod.cellruntime.layers.seeding import sync_file_system
-from diegod.cellruntime.volumes.offsite.sparse_files import dig_holes
+from diegod.cellruntime.volumes.backups.sparse_files import dig_holes
 from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryReply as Access
 from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryRequest as Request
 from diegod.models.backups.policy import BackupPolicy

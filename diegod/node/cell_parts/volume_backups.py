@@ -4,11 +4,11 @@ import asyncio
 from pathlib import Path
 
 from diegod.cellruntime.agent import Agent
+from diegod.cellruntime.volumes.backups.freezer import thaw_recorded
+from diegod.cellruntime.volumes.backups.refills import VolumeRefills
+from diegod.cellruntime.volumes.backups.repository import DomainRepositories
+from diegod.cellruntime.volumes.backups.service import PAUSE_RECORD, VolumeBackups
 from diegod.cellruntime.volumes.manager import CellVolumes
-from diegod.cellruntime.volumes.offsite.backups import PAUSE_RECORD, VolumeBackups
-from diegod.cellruntime.volumes.offsite.freezer import thaw_recorded
-from diegod.cellruntime.volumes.offsite.refills import VolumeRefills
-from diegod.cellruntime.volumes.offsite.repository import DomainRepositories
 from diegod.config.schema import Settings
 from diegod.node.cell_parts.volumes import VolumesOfBbs
 from diegod.world import Clock
@@ -17,7 +17,7 @@ from diegod.world import Clock
 _MARGIN_MB = 64
 
 
-def make_offsite_volumes(
+def make_volume_backups(
     settings: Settings,
     data: Path,
     agent: Agent,
