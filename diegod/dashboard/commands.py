@@ -140,8 +140,8 @@ def of_database(database: DatabaseSummary) -> Iterator[Command]:
         return
     yield "open a shell", ("db", "shell", name, *domain)
     yield "connect from this machine", ("db", "connect", name, *domain)
-    if database.volume_backup_at and not database.has_archive:
-        yield "restore a backup of its volume", ("volume", "restore", database.volume)
+    if not database.has_archive:
+        yield "list its backups", ("volume", "backups", database.volume)
 
 
 def of_project(name: str) -> Iterator[Command]:

@@ -197,8 +197,10 @@ class DatabaseMethods:
     ) -> DatabaseSummary:
         """Restore to a point in time, as a new database.
 
-        The target is a time, a duration before now, or by default the newest state. A `replacement`
-        gets the replicas of the source, and a new archive in its repository.
+        The target is a time, a duration before now, or by default the present state. Engines other
+        than PostgreSQL use the newest earlier backup, whose moment is the result's
+        `last_operation.restored_at`. A `replacement` gets the replicas of the source, and a new
+        archive in its repository.
         """
         caller, options = self._caller, _options("", cell, 0, 0, **settings)
         if isinstance(to, timedelta):

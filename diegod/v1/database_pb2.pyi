@@ -352,6 +352,7 @@ class RestoreDatabaseRequest(_message.Message):
 
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
+    PLUGIN_FIELD_NUMBER: _builtins.int
     DEFINITION_FIELD_NUMBER: _builtins.int
     REPOSITORY_FIELD_NUMBER: _builtins.int
     SOURCE_FIELD_NUMBER: _builtins.int
@@ -364,6 +365,8 @@ class RestoreDatabaseRequest(_message.Message):
     is_replacement: _builtins.bool
     """It gets the replicas of the source, and a new archive in its repository"""
     @_builtins.property
+    def plugin(self) -> Global___DatabaseEngineDescription: ...
+    @_builtins.property
     def definition(self) -> Global___DatabaseDefinition:
         """Of the new database. Its defaults are the source's options"""
 
@@ -371,22 +374,23 @@ class RestoreDatabaseRequest(_message.Message):
     def repository(self) -> _backup_pb2.BackupDestination: ...
     @_builtins.property
     def moment(self) -> _timestamp_pb2.Timestamp:
-        """Unset: the newest state"""
+        """Unset: the newest state. An engine without an archive uses the newest backup at or before it"""
 
     def __init__(
         self,
         *,
         request_id: _builtins.str = ...,
         cause: _builtins.str = ...,
+        plugin: Global___DatabaseEngineDescription | None = ...,
         definition: Global___DatabaseDefinition | None = ...,
         repository: _backup_pb2.BackupDestination | None = ...,
         source: _builtins.str = ...,
         moment: _timestamp_pb2.Timestamp | None = ...,
         is_replacement: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "moment", b"moment", "repository", b"repository"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "moment", b"moment", "plugin", b"plugin", "repository", b"repository"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "definition", b"definition", "is_replacement", b"is_replacement", "moment", b"moment", "repository", b"repository", "request_id", b"request_id", "source", b"source"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "definition", b"definition", "is_replacement", b"is_replacement", "moment", b"moment", "plugin", b"plugin", "repository", b"repository", "request_id", b"request_id", "source", b"source"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1149,7 +1153,7 @@ class DatabaseOperation(_message.Message):
     kind: Global___DatabaseOperation.Kind.ValueType
     """CONVERT: to three members. REMOVE retains the data, and DELETE does not. MOVE: of the bindings"""
     source: _builtins.str
-    """For RESTORE: the database whose archive is restored. Empty: unknown. For MOVE: the old one"""
+    """For RESTORE: the database that is restored. Empty: unknown. For MOVE: the old one"""
     memory_mb: _builtins.int
     """For CONVERT, and a RESTORE that a conversion follows: the memory of each member"""
     by: _builtins.str

@@ -9,7 +9,7 @@ from diegod.deploy.databases.sessions import (
     termination_arguments,
     wait_texts,
 )
-from diegod.deploy.databases.summary import DatabaseState, DatabaseSummary
+from diegod.deploy.databases.summary import DatabaseState, DatabaseSummary, LocalBackupRange
 from diegod.models.cluster.alarms import fix_text
 from diegod.models.quantities import age, amount, amount_mb
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
@@ -164,6 +164,8 @@ def recovery_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
     if not row.restorable:
         why = row.restore_obstacle and f": {row.restore_obstacle}"
         yield "restorable", restorable_text(row, now) + why
+    for backups in () if row.has_archive else row.local_backups:
+        yield "local backups", _local_backups_text(backups, now)
     if row.repository is not None:
         yield "repository", row.repository or "in its volume"
         yield "base backup", _ago(row.base_backup_at, now) if row.base_backup_at else ""
@@ -233,14 +235,49 @@ def _command(row: DatabaseSummary, verb: str) -> str:
 
 def restorable_text(row: DatabaseSummary, now: float) -> str:
     if not row.has_archive:
-        at = row.volume_backup_at
-        return f"volume backup of {_ago(at, now)}" if at else "no off-site backup"
+        return _backups_text(row, now)
     if row.restorable is None and row.archived_until:
         return f"{_UNKNOWN}, last archived {_ago(row.archived_until, now)}"
     if not row.restorable:
         return _UNKNOWN if row.restorable is None else "nothing"
     gaps = ", with gaps" if row.restorable[1:] else ""
     return f"{_ago(row.restorable[0].start, now)} to {_ago(row.restorable[-1].end, now)}{gaps}"
+
+
+def _backups_text(row: DatabaseSummary, now: float) -> str:
+    """Only the repository has the time of the oldest off-site backup."""
+    local = (x for x in row.local_backups if x.is_available)
+    times = [at for each in local for at in (each.oldest_at, each.newest_at) if at]
+    if not times and row.volume_backup_at:
+        return f"off-site backups until {_ago(row.volume_backup_at, now)}"
+    if not times:
+        is_new = row.gets_local_backups and not row.local_backups
+        return "no backup yet" if is_new else "nothing"
+    oldest, newest = _ago(min(times), now), _ago(max(times), now)
+    return f"backup of {newest}" if oldest == newest else f"backups of {oldest} to {newest}"
+
+
+def _local_backups_text(backups: LocalBackupRange, now: float) -> str:
+    text = f"{backups.count} on the disk of {backups.cell_id}"
+    text += "" if backups.is_available else ", which is missing"
+    if backups.oldest_at and backups.newest_at:
+        text += f", from {_moment(backups.oldest_at)} to {_moment(backups.newest_at)}"
+    if backups.shortened_at:
+        text += f". Older ones were deleted {_ago(backups.shortened_at, now)}, to free disk space"
+    return text + (backups.problem and f". The last attempt failed: {backups.problem}")
+
+
+def undo_note(row: DatabaseSummary) -> str:
+    """Describe how a new database can be restored, and what that does not survive."""
+    if row.has_archive:
+        what = "any second of the last 7 days"
+    elif row.gets_local_backups:
+        what = "its backups of the last 7 days, which are taken at least daily"
+    else:
+        return f"It gets no local backups. For off-site backups: {_backup_command(row)}"
+    is_offsite = row.repository or row.has_offsite_repository or row.members
+    loss = "" if is_offsite else f". To survive the loss of its machine: {_backup_command(row)}"
+    return f"diegod db restore can return to {what}{loss}"
 
 
 def _trial_text(row: DatabaseSummary, now: float) -> str:

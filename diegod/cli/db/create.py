@@ -49,7 +49,9 @@ async def create(
         # Valkey, which works with Redis clients
         diegod db create shop-jobs --engine valkey
     """
+    from diegod.deploy.databases.inspection import show_database
     from diegod.deploy.databases.operations import DatabaseOptions, create_database
+    from diegod.views.databases import undo_note
 
     options = DatabaseOptions(
         engine=engine,
@@ -64,4 +66,5 @@ async def create(
     async with session.client() as client:
         database = await create_database(session, client, name, options)
         await print_result(session, client, name)
+        session.say(undo_note(await show_database(client, name)))
     session.say(f"database {name} is ready. To use it: {database.command('push --db')}")

@@ -26,7 +26,7 @@ async def restore(
             "--to",
             metavar="TIME",
             help='Moment to restore, such as "10 minutes ago" or "2026-12-24 08:00:05+01". Without '
-            "a zone, it is this machine's local time (default: the newest state).",
+            "a zone, it is this machine's local time (default: the present state).",
         ),
     ] = None,
     cell: Annotated[
@@ -45,7 +45,8 @@ async def restore(
 ) -> None:
     """Restore an earlier moment as a new database.
 
-    It works for PostgreSQL, and does not change the original. `db show` lists the moments that can
+    PostgreSQL is restored to the second. Other engines use the newest backup at or before that
+    time, and the command prints its moment. The original does not change. `db show` lists what can
     be restored. The sizes and --repository apply to the new database, which gets the settings and
     extensions of NAME.
 

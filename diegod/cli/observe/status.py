@@ -65,6 +65,7 @@ _DATABASE_KEYS = (
     "trial_at",
     "trial_error",
     "volume_backup_at",
+    "local_backups",
     "operation",
 )
 

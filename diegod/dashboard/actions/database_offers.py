@@ -132,12 +132,14 @@ def _changes(
 def _restores(
     summary: DatabaseSummary, others: Collection[StoredDatabase]
 ) -> Iterator[ActionRequest]:
-    if summary.has_archive and not summary.restore_obstacle:
+    has_backups = summary.gets_local_backups or summary.volume_backup_at
+    if (summary.has_archive or has_backups) and not summary.restore_obstacle:
         taken = {summary.name, *(each.name for each in others)}
         stem = re.sub(r"-[0-9]+$", "", summary.name)
         new = next(x for x in (f"{stem}-{n}" for n in count(2)) if x not in taken)
         values = {"database": new, "use": REPLACEMENT}
-        yield ActionRequest("db/restore", summary.name, summary.domain, values)
+        effects = [] if summary.has_archive else ["It uses the newest backup before that time"]
+        yield ActionRequest("db/restore", summary.name, summary.domain, values, effects=effects)
 
 
 def _recovery(database: StoredDatabase, backups: Iterable[Task], now: float) -> ActionRequest:

@@ -116,7 +116,7 @@ _BIND_INPUTS = {
 _RESTORE = "db restore {name} --to={moment} --as {database} {use}"
 _RESTORE_INPUTS = {
     "moment": ActionInput(
-        "Restore to", "moment", "Choose a time before the mistake. Empty: the newest state.",
+        "Restore to", "moment", "Choose a time before the mistake. Empty: the present state.",
         is_optional=True,
     ),
     "database": ActionInput("Name of the new database"),

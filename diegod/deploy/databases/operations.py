@@ -99,7 +99,7 @@ async def _define(
 
 
 async def _plugin(
-    client: "Client", name: str, options: DatabaseOptions
+    client: "Client", name: str, options: DatabaseOptions, *, is_copied: bool = False
 ) -> api.DatabaseEngineDescription | None:
     """Describe an engine that is not built in. Only its plugin can check its settings."""
     engine = engine_named(options.engine) if options.engine else None
@@ -115,7 +115,8 @@ async def _plugin(
     if engine is None or not engine.tools:
         return None
     valid_configuration(engine, record or api.Database(), options.settings, options.extensions)
-    return description_of(engine, options.memory_mb)
+    copied_mb = record.memory_mb if record and is_copied else 0
+    return description_of(engine, options.memory_mb or copied_mb)
 
 
 def moment_text(caller: Caller, moment: datetime) -> str:
@@ -135,7 +136,8 @@ async def restore_database(
 ) -> RestoredDatabase:
     """Restore to a point in time, by default the latest. A failed restore leaves no new database.
 
-    A replacement gets the replicas of the source, and a new archive in its repository.
+    An engine without an archive uses the newest earlier backup, and by default a new one. A
+    replacement gets the replicas of the source, and a new archive in its repository.
     """
     if moment and moment.timestamp() > caller.clock.wall() + _CLOCK_SKEW_S:
         why = f"{moment_text(caller, moment)} is in the future. Check its time zone"
@@ -143,6 +145,7 @@ async def restore_database(
     await require_controller(client)
     request = api.RestoreDatabaseRequest(
         cause="diegod db restore",
+        plugin=await _plugin(client, name, options, is_copied=True),
         definition=options.definition(client, new_name),
         repository=options.repository,
         source=name,

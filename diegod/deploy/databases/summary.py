@@ -36,7 +36,7 @@ from diegod.v1.database_pb2 import (
     DatabaseReport,
     ReplicationReport,
 )
-from diegod.v1.record_pb2 import DesiredLrp, VolumeFolder
+from diegod.v1.record_pb2 import DesiredLrp, LocalBackups, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
 _ROLES: dict[int, str] = {
@@ -64,6 +64,19 @@ class RestorablePeriod:
 
     start: datetime
     end: datetime
+
+
+@dataclass(frozen=True)
+class LocalBackupRange:
+    """The backups of a database's volume on the disk of one cell. They are lost with that disk."""
+
+    cell_id: str
+    count: int
+    oldest_at: datetime | None
+    newest_at: datetime | None
+    is_available: bool  # false while its cell is missing
+    problem: str  # why the last backup failed or was skipped
+    shortened_at: datetime | None  # when the cell last deleted one early, for lack of disk space
 
 
 @dataclass(frozen=True)
@@ -121,6 +134,7 @@ class OperationSummary:
     progress: str  # of that step
     problem: str  # why it is stuck, has failed, or waits for a user
     cancel_command: str  # for a stuck one, and for some that wait for a user
+    restored_at: datetime | None = None  # for a restore: the moment whose data the database got
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -175,13 +189,15 @@ class DatabaseSummary:
     read_only: tuple[str, ...] = ()  # the apps and workloads that have a read-only binding
     failovers: tuple[PrimaryChange, ...] = ()  # the last 20, oldest first
     engine_title: str = ""  # such as PostgreSQL
-    has_archive: bool = False  # `db restore` works. Otherwise, only volume backups protect it
+    has_archive: bool = False  # `db restore` reaches each second. Otherwise, it uses a backup
     missing_plugin: str = ""  # why this client cannot use its engine, with the fix
     #: The tables whose row-level policies do not apply to writable bindings. Only operators get it.
     unenforced_policy_tables: tuple[str, ...] | None = None
     revision: int = 0  # for `expected_revision`. It changes with each operation and each option
     current_operation: OperationSummary | None = None  # it runs, is stuck, or waits for a user
     last_operation: OperationSummary | None = None  # the last one that has succeeded or failed
+    gets_local_backups: bool = False
+    local_backups: tuple[LocalBackupRange, ...] = ()  # after a move, also those of the former cell
 
     def form(self) -> dict[str, Any]:
         """Return the output of `db show -o json`: every field, with times in RFC 3339."""
@@ -252,6 +268,8 @@ def summary_of(
         revision=record.revision,
         current_operation=_operation(record.operation, _cancel_command(record)),
         last_operation=_operation(record.last_operation),
+        gets_local_backups=status.gets_local_backups,
+        local_backups=tuple(_local_range(x, status) for x in status.volume.local_backups),
     )
     if REPOSITORY_KEY in database.secret.keys:
         is_in_store = database.cell_id in store_elsewhere and not database.has_members
@@ -269,6 +287,18 @@ def summary_of(
         why = f"a restore cannot read the repository in a replicated volume. Run {fix}"
         return replace(summary, restorable=(), restore_obstacle=why)
     return summary
+
+
+def _local_range(each: LocalBackups, status: VolumeStatus) -> LocalBackupRange:
+    return LocalBackupRange(
+        cell_id=each.cell_id,
+        count=each.count,
+        oldest_at=_time(each.oldest_at),
+        newest_at=_time(each.newest_at),
+        is_available=each.cell_id not in status.missing_cells,
+        problem=one_line(each.problem),
+        shortened_at=_time(each.shortened_at),
+    )
 
 
 def _cancel_command(record: Database) -> str:
@@ -290,6 +320,7 @@ def _operation(operation: DatabaseOperation, cancel_command: str = "") -> Operat
         progress=one_line(operation.progress),
         problem=one_line(operation.problem),
         cancel_command=cancel_command,
+        restored_at=_time(operation.restored_at),
     )
 
 

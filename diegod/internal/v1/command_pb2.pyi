@@ -4865,6 +4865,7 @@ class StoredDatabaseOperation(_message.Message):
     FAILURES_FIELD_NUMBER: _builtins.int
     LOST_CELL_IDS_FIELD_NUMBER: _builtins.int
     SAME_PACKAGES_FIELD_NUMBER: _builtins.int
+    REFILL_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
     name: _builtins.str
     request_id: _builtins.str
@@ -4915,6 +4916,10 @@ class StoredDatabaseOperation(_message.Message):
     def same_packages(self) -> _database_pb2.DatabaseImage:
         """See UpdateDatabaseRequest"""
 
+    @_builtins.property
+    def refill(self) -> _record_pb2.VolumeRefill:
+        """For a restore without an archive: the backup, and the cell that restores it"""
+
     def __init__(
         self,
         *,
@@ -4938,10 +4943,11 @@ class StoredDatabaseOperation(_message.Message):
         failures: _abc.Iterable[_builtins.str] | None = ...,
         lost_cell_ids: _abc.Iterable[_builtins.str] | None = ...,
         same_packages: _database_pb2.DatabaseImage | None = ...,
+        refill: _record_pb2.VolumeRefill | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["image", b"image", "operation", b"operation", "plugin", b"plugin", "repository", b"repository", "same_packages", b"same_packages", "suspended", b"suspended"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["image", b"image", "operation", b"operation", "plugin", b"plugin", "refill", b"refill", "repository", b"repository", "same_packages", b"same_packages", "suspended", b"suspended"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "failures", b"failures", "image", b"image", "is_new", b"is_new", "is_patch", b"is_patch", "is_preview", b"is_preview", "is_undoing", b"is_undoing", "keys", b"keys", "lost_cell_ids", b"lost_cell_ids", "name", b"name", "operation", b"operation", "plugin", b"plugin", "repository", b"repository", "request_id", b"request_id", "same_packages", b"same_packages", "secret_version", b"secret_version", "seed", b"seed", "step", b"step", "suspended", b"suspended", "task_guid", b"task_guid"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "failures", b"failures", "image", b"image", "is_new", b"is_new", "is_patch", b"is_patch", "is_preview", b"is_preview", "is_undoing", b"is_undoing", "keys", b"keys", "lost_cell_ids", b"lost_cell_ids", "name", b"name", "operation", b"operation", "plugin", b"plugin", "refill", b"refill", "repository", b"repository", "request_id", b"request_id", "same_packages", b"same_packages", "secret_version", b"secret_version", "seed", b"seed", "step", b"step", "suspended", b"suspended", "task_guid", b"task_guid"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

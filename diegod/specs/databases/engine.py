@@ -30,7 +30,7 @@ class ManagedEngine(DatabaseEngine):
     extensions: tuple[str, ...] = ()  # those that `--extension` accepts
     #: The start of some extensions' names, and a package that only their images have.
     extension_packages: tuple[tuple[str, str], ...] = ()
-    #: It archives its writes in a repository, so it has `db restore` and trial restores.
+    #: It archives its writes in a repository, so it restores any moment, and has trial restores.
     has_archive: bool = False
     member_packages: tuple[str, ...] = ()  # empty: it has no --replicas
     #: Returns why three members cannot have a setting that `setting_objection` accepts, or "".

@@ -74,6 +74,7 @@ async def test_the_json_form_retains_the_keys_of_0_6(site):
         "progress": "on c1",
         "problem": "no room",
         "cancel_command": "diegod db recover shop-db -d default",
+        "restored_at": None,
     }
 
 

@@ -206,6 +206,31 @@ def test_the_dashboard_names_a_missing_plugin():
     assert "the engine plugin acme is not installed" in row["plugin"]
 
 
+LOCAL = {"cell_id": "c1", "count": 9, "oldest_at": ago(3 * DAY_S), "newest_at": ago(600)}
+
+
+@pytest.mark.parametrize(
+    ("local", "status", "text"),
+    [
+        (None, {}, "nothing"),
+        (None, {"gets_local_backups": True}, "no backup yet"),
+        ({"cell_id": "c1", "problem": "no restic"}, {"gets_local_backups": True}, "nothing"),
+        (LOCAL, {}, "backups of 3d ago to 10m ago"),
+        (LOCAL, {"missing_cells": ["c1"]}, "nothing"),
+        (LOCAL, {"missing_cells": ["c1"], "backed_up_indexes": [0]}, "off-site backups until 2h"),
+    ],
+)
+def test_local_backups_are_restorable_but_do_not_survive_their_machine(local, status, text):
+    database = replace(stored(), known_engine=VALKEY)
+    database.volume.MergeFrom(
+        VolumeStatus(volume={"local_backups": filter(None, [local])}, **status)
+    )
+    fields = shown(database)
+    assert fields["restorable"].startswith(text)
+    assert fields[LOST].startswith("nothing survives") == ("backed_up_indexes" not in status)
+    assert (local or {}).get("problem", "") in fields.get("local backups", "")
+
+
 def test_the_json_form_is_stable():
     form = summary_of(stored(status_of(memory_percent=90)), ["web"]).form()
     assert json.loads(json.dumps(form)) == form
@@ -218,7 +243,7 @@ def test_the_json_form_is_stable():
         "operation operation_command settings extensions unrecorded_settings connections "
         "connections_max transaction_id_age multixact_age sessions workloads read_only failovers "
         "engine_title has_archive missing_plugin unenforced_policy_tables revision "
-        "current_operation last_operation"
+        "current_operation last_operation gets_local_backups local_backups"
     )
     assert form["restorable"] == [{"start": "2027-01-14T08:00:00Z", "end": "2027-01-15T07:59:40Z"}]
     assert list(form["alarms"][0]) == ["kind", "what", "fix", "command"]

@@ -7,6 +7,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.rpc.methods.declaration import AnyMethod, Method, Reply, Request
 
 _T = TypeVar("_T")
+_READ_TIMEOUT_S = 10.0
 
 
 class Call(NamedTuple):
@@ -14,6 +15,7 @@ class Call(NamedTuple):
 
     method: AnyMethod
     request: Any
+    timeout_s: float = _READ_TIMEOUT_S  # for a stream
 
 
 class Exec(NamedTuple):
@@ -43,8 +45,10 @@ def call(method: Method[Request, Reply], request: Request) -> Steps[Reply]:
     return reply
 
 
-def pages(method: Method[Request, Reply], request: Request) -> Steps[list[Reply]]:
-    replies: list[Reply] = yield Call(method, request)
+def pages(
+    method: Method[Request, Reply], request: Request, timeout_s: float = _READ_TIMEOUT_S
+) -> Steps[list[Reply]]:
+    replies: list[Reply] = yield Call(method, request, timeout_s)
     return replies
 
 

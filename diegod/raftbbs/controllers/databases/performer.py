@@ -25,7 +25,6 @@ from diegod.world import Clock, Ids
 _T = TypeVar("_T")
 STUCK_AFTER_S = 60.0
 _COMMAND_CHECK_S = 2.0
-_READ_TIMEOUT_S = 10.0
 #: After these, a step starts again. A step never sees them.
 _TRANSIENT = (
     *(Reason.NOT_LEADER, Reason.UNAVAILABLE, Reason.UNKNOWN_OUTCOME),
@@ -75,7 +74,7 @@ async def send(api: Handlers, action: Call, caller: Principal) -> Any:
     if not action.method.reply_stream:
         return await pending
     try:
-        async with asyncio.timeout(_READ_TIMEOUT_S):
+        async with asyncio.timeout(action.timeout_s):
             return [each async for each in pending]
     except TimeoutError:
         raise DomainError(Reason.FAILED, f"{action.method.name} has not responded") from None

@@ -65,6 +65,7 @@ cell:
   - http-check-options
   - idle-input
   - image-mounts
+  - local-backups
   - mount-options
   - mounts
   - nested-image-volumes

@@ -65,6 +65,7 @@ cell:
   - http-check-options
   - idle-input
   - image-mounts
+  - local-backups
   - mount-options
   - mounts
   - nested-image-volumes
@@ -168,6 +169,7 @@ cell:
   - http-check-options
   - idle-input
   - image-mounts
+  - local-backups
   - mount-options
   - mounts
   - nested-image-volumes

@@ -51,7 +51,7 @@ def validate_repository(work: DatabaseWork, engine: ManagedEngine) -> None:
     if not (repository := work.stored.repository).address:
         return
     if not engine.has_archive:
-        why = f"{engine.title} has no repository. Volume backups protect it: diegod backup setup"
+        why = f"{engine.title} has no repository. For off-site backups: diegod backup setup"
         raise DeployError(Reason.INVALID_REQUEST, why)
     if repository.address != LOCAL and (problems := [*repository_problems(repository)]):
         raise DeployError(Reason.INVALID_REQUEST, "nothing was changed", problems)

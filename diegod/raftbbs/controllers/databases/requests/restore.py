@@ -17,7 +17,7 @@ from diegod.raftbbs.controllers.databases.requests.turns import (
     started,
     take_turn,
 )
-from diegod.raftbbs.controllers.databases.steps import restores
+from diegod.raftbbs.controllers.databases.steps import backup_restores, restores
 from diegod.raftbbs.controllers.databases.steps.capacity import server_memory_mb
 from diegod.raftbbs.controllers.databases.steps.repositories import archive_values
 from diegod.raftbbs.controllers.databases.work import DatabaseWork, ManagedDatabase
@@ -34,6 +34,7 @@ def checked(
 ) -> Steps[StartDatabaseOperation | None]:
     require_name(request.source)
     options.accept_options(work, request)
+    options.accept_plugin(work, request.plugin)
     source, operation, change = existing(work, request.source), work.operation, work.change
     operation.kind, operation.source = DatabaseOperation.RESTORE, source.name
     operation.is_replacement = request.is_replacement
@@ -52,7 +53,10 @@ def checked(
         change.memory_mb = change.memory_mb or earlier.memory_mb
         change.size_mb = change.size_mb or earlier.size_mb
         change.cell_id = change.cell_id or work.database.volume.volume.cell_id
-    cell_id = restores.restore_cell(source, change.cell_id)
+    if engine.has_archive:
+        cell_id = restores.restore_cell(source, change.cell_id)
+    else:
+        cell_id = change.cell_id or backup_restores.data_cell(source)
     yield from options.check_new_server(work, cell_id)
     if change.replicas not in (0, 1):
         why = "a restore gets the replicas of its source, if it is a replacement. Omit replicas"
@@ -60,6 +64,7 @@ def checked(
     if request.is_replacement and options.wants_members(work, engine, source, 0):
         yield from _check_members(work, engine, source)
     yield from _inherit(work, engine, source, cell_id)
+    options.retain_engine(work, engine)
     if not is_repeated:
         values = {RESTORING_KEY: b"1"}
         if copies_repository:
@@ -73,14 +78,10 @@ def checked(
 
 
 def _check_source(work: DatabaseWork, source: ManagedDatabase) -> ManagedEngine:
-    found = (x for x in work.supply.engines() if x.data_format == source.record.data_format)
-    if (engine := next(found, None)) is None or not engine.has_archive:
-        raise DeployError(
-            Reason.INVALID_REQUEST,
-            f"{engine.title if engine else source.record.engine} has no recovery to a point in "
-            f"time. To restore a backup of its volume: diegod volume restore {source.volume_name}",
-        )
-    moment = work.operation.moment
+    engine, moment = work.engine_of(source.record), work.operation.moment
+    if not (engine.has_archive or source.parts.has_data):
+        why = f"database {source.name} has no data. See: {source.command('db show')}"
+        raise DeployError(Reason.RESOURCE_CONFLICT, why)
     if not (0 <= moment.seconds <= work.now + _CLOCK_SKEW_S and 0 <= moment.nanos < 10**9):
         why = "the moment is in the future, or before 1970. Check its time zone"
         raise DeployError(Reason.INVALID_REQUEST, why)
@@ -114,7 +115,8 @@ def _is_repeated(work: DatabaseWork, copies_repository: bool) -> bool:
     is_usable = found.has_key(REPOSITORY_KEY) or not copies_repository
     if not found.parts.server and is_usable and restores.has_usable_task(work):
         return True
-    if found.parts.server or not found.has_key(RESTORING_KEY):
+    is_alike = found.record.data_format == work.other(new.source).record.data_format
+    if found.parts.server or not (found.has_key(RESTORING_KEY) and is_alike):
         if (task := restores.restore_of(work)) and task.result:
             raise DeployError(
                 Reason.RESOURCE_CONFLICT,
@@ -152,7 +154,7 @@ def _check_members(
 def _inherit(
     work: DatabaseWork, engine: ManagedEngine, source: ManagedDatabase, cell_id: str
 ) -> Steps[None]:
-    """Fill in the source's options. Its memory is halved until it fits."""
+    """Fill in the source's options. Its memory is halved until it fits, unless it has the data."""
     record, change, given_mb = source.record, work.change, work.change.memory_mb
     merged = valid_configuration(engine, record, change.settings, change.extensions)
     memory_mb = usual_mb = given_mb or record.memory_mb or engine.memory_mb
@@ -160,9 +162,12 @@ def _inherit(
         try:
             yield from server_memory_mb(work, engine, memory_mb, cell_id)
             break
-        except DeployError:
+        except DeployError as error:
             if given_mb or memory_mb == engine.memory_mb_min:
                 raise
+            if engine.data_mb_max:
+                hint = "If less memory is enough for the restored data, add -m"
+                raise DeployError(error.reason, error.message, [*error.details, hint]) from None
             memory_mb = max(engine.memory_mb_min, memory_mb // 2)
     if memory_mb < usual_mb:
         work.note(f"the new database gets {memory_mb} MB of memory, because more does not fit")

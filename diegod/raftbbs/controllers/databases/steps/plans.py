@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from diegod.internal.v1.command_pb2 import StoredDatabaseOperation
 from diegod.raftbbs.controllers.databases.actions import Steps
 from diegod.raftbbs.controllers.databases.steps import (
+    backup_restores,
     images,
     recovery,
     removal,
@@ -57,6 +58,7 @@ PLANS: Mapping[int, Sequence[Step]] = {
     DatabaseOperation.CONVERT: _UPDATE,
     DatabaseOperation.RESTORE: (
         restores.discard_earlier_attempt,
+        backup_restores.choose_backup,
         restores.choose_image,
         *_NEW_PARTS,
         restores.archive_source,

@@ -1,4 +1,4 @@
-"""Restores a PostgreSQL database to a point in time, as a new database."""
+"""Restores a moment of a database as a new one: from its archive, or else from a backup."""
 
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -10,7 +10,7 @@ from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.replication.directories import is_replicated
 from diegod.raftbbs.controllers.databases.actions import Steps, call
-from diegod.raftbbs.controllers.databases.steps import removal
+from diegod.raftbbs.controllers.databases.steps import backup_restores, removal
 from diegod.raftbbs.controllers.databases.steps.capacity import fit_task
 from diegod.raftbbs.controllers.databases.steps.images import engine_image
 from diegod.raftbbs.controllers.databases.steps.programs import run_in_server, running_server
@@ -76,7 +76,7 @@ def mounts_source(source: ManagedDatabase, cell_id: str) -> bool:
 
 
 def restore_cell(source: ManagedDatabase, given: str) -> str:
-    """Return the cell of the new database, or "" for any."""
+    """Return the cell that restores an archive, or "" for any."""
     return source.parts.cell_id if mounts_source(source, given) else given
 
 
@@ -89,19 +89,21 @@ def discard_earlier_attempt(work: DatabaseWork) -> Steps[None]:
 
 def choose_image(work: DatabaseWork) -> Steps[None]:
     source, given = work.other(work.operation.source), work.change.cell_id
-    has_image = mounts_source(source, given) or (source.parts.has_members and not given)
+    cell_id = work.stored.refill.cell_id or restore_cell(source, given)
+    is_beside = cell_id == backup_restores.data_cell(source) != ""
+    has_image = not given if source.parts.has_members else is_beside
     is_same = work.engine == work.engine_of(source.record).with_extensions(source.record.extensions)
     if source.parts.server and has_image and is_same:
         image = source.record.image
     else:
-        image = yield from engine_image(work, work.engine, restore_cell(source, given))
+        image = yield from engine_image(work, work.engine, cell_id)
     work.stored.image.CopyFrom(image)
 
 
 def archive_source(work: DatabaseWork) -> Steps[None]:
     """Let a running source archive its newest commits, and choose the moment to restore."""
     source, moment = work.other(work.operation.source), target_of(work.operation)
-    if restore_of(work) or not running_server(work, source):
+    if not work.engine.has_archive or restore_of(work) or not running_server(work, source):
         return
     if source.parts.has_members:  # the restore would regard the copy's timeline as a failover
         yield from run_in_server(work, "be restored", tool_command("takeover"), name=source.name)
@@ -124,6 +126,16 @@ def archive_source(work: DatabaseWork) -> Steps[None]:
 
 
 def restore_files(work: DatabaseWork) -> Steps[None]:
+    restore = _restore_archive if work.engine.has_archive else backup_restores.refill_volume
+    try:
+        yield from restore(work)
+    except DeployError as error:
+        why = f"{work.name} was not created: {error.message}"
+        raise DeployError(error.reason, why, error.details) from None
+    yield from set_keys(work, {}, [RESTORING_KEY])
+
+
+def _restore_archive(work: DatabaseWork) -> Steps[None]:
     operation, volume, cell_id = work.operation, work.database.volume.volume, work.change.cell_id
     source, moment = work.other(operation.source), target_of(operation)
     work.announce(f"Restoring {source.name} to {moment or 'the end of its archive'}")
@@ -133,15 +145,10 @@ def restore_files(work: DatabaseWork) -> Steps[None]:
         task.annotation = _annotation(operation)
         yield from fit_task(task, "the restore", restore_cell(source, cell_id))
         yield from call(TaskApi.DESIRE, DesireTaskRequest(definition=task))
-    try:
-        result = (yield from await_task(work, restore_guid(volume), "the restore")).result
-    except DeployError as error:
-        why = f"{work.name} was not created: {error.message}"
-        raise DeployError(error.reason, why, error.details) from None
+    result = (yield from await_task(work, restore_guid(volume), "the restore")).result
     for line in result.splitlines()[1:]:
         work.warn(f"warning: {one_line(line)}")
     operation.restored_at.FromDatetime(restored_moment(result))
-    yield from set_keys(work, {}, [RESTORING_KEY])
 
 
 def report_differences(work: DatabaseWork) -> Steps[None]:
@@ -155,6 +162,11 @@ def report_differences(work: DatabaseWork) -> Steps[None]:
     if source.parts.has_members and work.change.replicas != MEMBERS:
         fix = new.command("db update", "--replicas 3")
         work.warn(f"{unlike} is a single server. To change that: {fix}")
+    if (replicas := source.volume.volume.replicas) > max(1, new.volume.volume.replicas):
+        fix = f"diegod volume update {new.volume_name} --replicas {replicas}"
+        work.warn(f"{unlike} has no replica of its volume. To change that: {fix}")
+    if not work.engine.has_archive:  # its other settings do not even last through a restart
+        return
     listed, command = list[str](), tool_command("overrides", "unrecorded")
     with suppress(DeployError):
         for each in (x for x in (source, new) if running_server(work, x)):

@@ -53,14 +53,14 @@ class Leader:
     async def record(self, name="shop"):
         return (await self.call(ADMIN, "DatabaseService/Get", name=name)).database
 
-    async def add_stopped_shop(self, tools=6):
+    async def add_stopped_shop(self, tools=6, engine=POSTGRES):
         """Write the parts of a database, as a client of 0.6 does."""
         image = {"digest": rootfs(1).rpartition("@")[2], "built_domain": "default"}
         await self.teams.bbs.done(ADMIN, keep_image={"image": image})
-        values = {POSTGRES.data_format: b"1", "role.diegod": b"old"}
+        values = {engine.data_format: b"1", "role.diegod": b"old"}
         await self.call(ADMIN, "SecretService/Set", name="db_shop", values=values)
         await self.call(ADMIN, "VolumeService/Create", name=VOLUME, size_mb=2048)
-        await self.teams.lrp(ADMIN, server(tools=tools, memory_mb=256))
+        await self.teams.lrp(ADMIN, server(tools=tools, engine=engine, memory_mb=256))
         use = {"name": VOLUME, "work_domain": "default", "folder_id": "f"}
         await self.teams.bbs.done(C1, use_volume=use)
         await self.call(ADMIN, "LrpService/Control", process_guid="shop", verb="STOP")

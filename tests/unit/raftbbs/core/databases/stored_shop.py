@@ -31,9 +31,9 @@ def with_tools(work, version):
     return work
 
 
-def parts(image=1, **fields):
+def parts(image=1, engine=POSTGRES, **fields):
     image = {"rootfs": rootfs(image), "version": "17.6", "packages": f"packages-{image}"}
-    return database_parts(Database(**SHOP, image=image, **fields), POSTGRES)
+    return database_parts(Database(**SHOP, image=image, **fields), engine)
 
 
 def server(tools=2, **fields):
