@@ -41,6 +41,7 @@ _LABELS = {
     DiskPart.LOGS: "logs",
     DiskPart.VOLUMES: "volumes",
     DiskPart.VOLUME_POOL: "replicated volumes",
+    DiskPart.LOCAL_BACKUPS: "local backups",
     DiskPart.SET_ASIDE_VOLUMES: "set-aside volume data",
     DiskPart.SET_ASIDE_IMAGES: "set-aside images",
     DiskPart.CONTAINERS: "containers",

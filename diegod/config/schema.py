@@ -298,8 +298,14 @@ class VolumesSettings:
     backup_pause_max_s: float = setting(
         5.0,
         rules.seconds(0, 120),
-        "how long an off-site backup may pause the containers that write to a volume, in seconds; "
+        "how long a backup may pause the containers that write to a volume, in seconds; "
         "0: never pause them, so backups of busy volumes are not crash-consistent",
+    )
+    local_backup_percent: int = setting(
+        25,
+        rules.whole_number(0, 75),
+        "the largest share of the disk for the local backups of volumes, in percent; 0: take none, "
+        "and delete the existing ones",
     )
 
 

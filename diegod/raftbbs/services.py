@@ -57,6 +57,7 @@ from diegod.raftbbs.api.resources.imported_images import ImportedImageService
 from diegod.raftbbs.api.resources.registries import RegistryService
 from diegod.raftbbs.api.resources.secrets import SecretService
 from diegod.raftbbs.api.resources.unused_images import keep_collecting_images
+from diegod.raftbbs.api.resources.volume_backup_lists import VolumeBackupLists
 from diegod.raftbbs.api.resources.volume_repositories import VolumeRepositoryService
 from diegod.raftbbs.api.resources.volumes import VolumeService
 from diegod.raftbbs.api.service_feed.watch import ServiceWatch
@@ -219,7 +220,8 @@ def handlers(
         **IsolationDefaultService(handle).handlers(),
         **VolumeService(handle, dialer, wall).handlers(),
         **ReplicatedVolumeService(handle, wall).handlers(),
-        **VolumeRepositoryService(handle, dialer, wall).handlers(),
+        **VolumeRepositoryService(handle, wall).handlers(),
+        **VolumeBackupLists(handle, dialer).handlers(),
         **LrpService(handle, images, instances).handlers(),
         **CellService(handle, instances).handlers(),
         **EventService(handle).handlers(),

@@ -27,6 +27,7 @@ OPEN_TIMEOUT_S = 45.0
 _LOCK_TTL = timedelta(minutes=30)
 _LOCK_WAIT_S = 35 * 60.0
 _LOCK_RETRY_S_MAX = 20.0
+_FIRST_TO_KILL = ("choom", "-n", "1000", "--")
 
 _log = structlog.get_logger("backup")
 
@@ -52,6 +53,8 @@ class Restic:
     lock_wait_s: float = _LOCK_WAIT_S
     #: Receives a description of the locks that a command waits for, and "" when it has finished.
     on_lock: Callable[[str], None] | None = None
+    #: It runs without any set-up, so the kernel kills it before a workload if memory is short.
+    is_local: bool = False
 
     async def run(
         self, *arguments: str, cwd: Path | None = None, timeout_s: float | None = None
@@ -158,8 +161,9 @@ class Restic:
     ) -> bytes:
         try:
             with tempfile.TemporaryDirectory(prefix="diegod-restic-") as private:
+                command = command_for(self.repository, Path(private), self.cache)
                 done = await run_program_async(
-                    [*command_for(self.repository, Path(private), self.cache), *arguments],
+                    [*_FIRST_TO_KILL * self.is_local, *command, *arguments],
                     timeout_s or Silence(),
                     env=environment_for(self.repository),
                     cwd=cwd,

@@ -4,7 +4,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from enum import StrEnum
 from types import MappingProxyType
 
-from diegod.models.definitions.volume_locations import recover_command, refill_state
+from diegod.models.definitions.volume_locations import UNFILLED, recover_command, refill_state
 from diegod.models.quantities import seconds_text
 from diegod.models.replication.directories import is_failing_over
 from diegod.models.replication.promotion import FailoverStage, judge_promotion
@@ -24,6 +24,7 @@ from diegod.v1.record_pb2 import Cell, Volume, VolumeFolder, VolumeReplica
 #: How long `status` reports a completed failover.
 RECENT_FAILOVER_S = 24 * 3600.0
 _NEARLY_FULL_SHARE = 0.85
+LOCAL_BACKUPS_KIND = "volume_local_backups"
 #: From the brain, by directory id and cell: why the volume's LRPs could not start on that cell.
 Obstacles = Mapping[tuple[str, str], str]
 _NONE: Obstacles = MappingProxyType({})
@@ -79,7 +80,27 @@ def alarms_of(
             kind = ReplicationAlarm.NO_QUORUM
             found.append(Alarm(kind=kind, about=about, what=what, fix=QUORUM_FIX, is_warning=True))
         yield from ((folder, each) for each in found)
-    yield from ((VolumeFolder(), each) for each in set_aside_alarms(volume))
+    for alarm in (*set_aside_alarms(volume), *local_backup_alarms(volume)):
+        yield VolumeFolder(), alarm
+
+
+def local_backup_alarms(volume: Volume) -> Iterator[Alarm]:
+    for each in () if volume.removing else volume.local_backups:
+        about = _subject(volume, VolumeFolder(index=each.index))
+        alarm = Alarm(kind=LOCAL_BACKUPS_KIND, about=about, is_warning=True)
+        oldest = f"{each.oldest_at.ToDatetime():%Y-%m-%d %H:%M} UTC"
+        if each.problem:
+            alarm.what = f"{about} is not fully protected by local backups: {each.problem}"
+        elif each.HasField("shortened_at"):
+            left = f"The oldest one is from {oldest}" if each.count else "None is left"
+            alarm.what = (
+                f"cell {each.cell_id} has deleted local backups of {about} early, for lack of "
+                f"disk space. {left}"
+            )
+            alarm.fix, alarm.command = "free disk space, or enlarge the disk", "diegod df"
+        else:
+            continue
+        yield alarm
 
 
 def can_fail_over(
@@ -159,7 +180,7 @@ def _of_plain(volume: Volume, folder: VolumeFolder, cell: Cell | None) -> Iterat
     recover = "replace its member" if volume.replicated_by else "restore a backup"
     if folder.HasField("refill"):
         alarm.what, alarm.command = f"{about} {refill_state(folder)}", ""
-        alarm.is_warning = folder.refill.replace
+        alarm.is_warning = folder.refill.replace or folder.folder_id == UNFILLED
     elif cell is None:
         alarm.what = f"{about} is on cell {folder.cell_id}, which was removed"
     elif cell.state != Cell.PRESENT:

@@ -150,6 +150,8 @@ class DiskPart(_message.Message):
         """Images that a restored cluster does not list"""
         CONTAINERS: DiskPart._Kind.ValueType  # 9
         """Files that containers wrote outside of volumes"""
+        LOCAL_BACKUPS: DiskPart._Kind.ValueType  # 10
+        """The backups of volumes on the cell's own disk"""
 
     class Kind(_Kind, metaclass=_KindEnumTypeWrapper): ...
     OTHER: DiskPart.Kind.ValueType  # 0
@@ -170,6 +172,8 @@ class DiskPart(_message.Message):
     """Images that a restored cluster does not list"""
     CONTAINERS: DiskPart.Kind.ValueType  # 9
     """Files that containers wrote outside of volumes"""
+    LOCAL_BACKUPS: DiskPart.Kind.ValueType  # 10
+    """The backups of volumes on the cell's own disk"""
 
     KIND_FIELD_NUMBER: _builtins.int
     SIZE_BYTES_FIELD_NUMBER: _builtins.int

@@ -6,9 +6,10 @@ from pathlib import Path
 import pytest
 
 from diegod.cellruntime.volumes.backups.mirror import DirectoryMirror
-from diegod.cellruntime.volumes.backups.repository import TOP, DomainRepositories
+from diegod.cellruntime.volumes.backups.repository import DomainRepositories
+from diegod.cellruntime.volumes.backups.snapshots import TOP
 from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryReply
-from diegod.models.backups.volumes import OffsiteVolumeError
+from diegod.models.backups.volumes import VolumeBackupError
 from diegod.restic.runner import Restic
 from diegod.v1.record_pb2 import Volume, VolumeFolder
 from tests.backups.restic_files import create_repository
@@ -65,5 +66,5 @@ async def test_the_snapshot_of_an_interrupted_backup_is_skipped(repositories, tm
     files = await repositories.restore(VOLUME, FOLDER, tmp_path / "scratch")
     assert (files / "rows").read_text() == "complete"
     repositories.reserve_bytes = 1 << 60
-    with pytest.raises(OffsiteVolumeError, match="free disk space"):
+    with pytest.raises(VolumeBackupError, match="free disk space"):
         await repositories.restore(VOLUME, FOLDER, tmp_path / "scratch")

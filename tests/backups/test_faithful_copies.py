@@ -8,7 +8,8 @@ import pytest
 
 from diegod.cellruntime.volumes.archive import Extraction, pack
 from diegod.cellruntime.volumes.backups.mirror import DirectoryMirror
-from diegod.cellruntime.volumes.backups.repository import TOP, DomainRepositories
+from diegod.cellruntime.volumes.backups.repository import DomainRepositories
+from diegod.cellruntime.volumes.backups.snapshots import TOP
 from diegod.cellruntime.volumes.replication.history import SnapshotId
 from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryReply
 from diegod.restic.runner import Restic

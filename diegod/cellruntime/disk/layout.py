@@ -51,6 +51,7 @@ class CellLayout:
             yield PartPaths(DiskPart(kind=kind, path=str(path)), [path], True)
         if (pool := PoolImage(directory).file).exists():
             yield PartPaths(DiskPart(kind=DiskPart.VOLUME_POOL), [pool])
+        yield self._directories(DiskPart.LOCAL_BACKUPS, "volumes/.backup/local")
         yield self._directories(DiskPart.VOLUMES, "volumes")
 
     def rest(self) -> Iterator[PartPaths]:

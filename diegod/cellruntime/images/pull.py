@@ -296,6 +296,8 @@ class ActivePull:
         """
         spare = self._context.limits.free_bytes_min
         await self._context.free_space(missing + 3 * packed + spare)
+        if tools.free_bytes(self._folder) < missing + packed + spare:
+            await self._context.free_space(missing + packed + spare)  # backups give way for this
         if (free := tools.free_bytes(self._folder)) < missing + packed + spare:
             raise refusals.no_disk_space(missing + packed + spare, free)
 

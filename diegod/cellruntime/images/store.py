@@ -113,6 +113,8 @@ class ImageStore:
         self._tasks: set[asyncio.Task[Any]] = set()
         self._has_changed = asyncio.Event()
         self._cleaners: list[FreesSpace] = []
+        #: Deletes data that is worth more than a cache, if deleting the caches is not enough.
+        self.last_resort: FreesSpace | None = None
 
     @property
     def blobs(self) -> Path:
@@ -307,6 +309,11 @@ class ImageStore:
         self._cleaners.append(cleaner)
 
     async def free_space(self, needed_bytes: int) -> None:
+        await self.free_caches(needed_bytes)
+        if self.last_resort and tools.free_bytes(self._cache.work) < needed_bytes:
+            await self.last_resort(needed_bytes)
+
+    async def free_caches(self, needed_bytes: int) -> None:
         await self._cache.trim(needed_bytes, self._wanted_blobs())
         for cleaner in self._cleaners:
             if tools.free_bytes(self._cache.work) < needed_bytes:

@@ -369,6 +369,10 @@ class CellVolumes:
         in_pool = self.pooled.data_of(folder_id) if self.pooled is not None else None
         return in_pool or await self.plain_data(folder_id)
 
+    def stored_ids(self) -> set[int]:
+        """Return the ids of the volumes that have a plain directory here. Blocking."""
+        return {marker.volume_id for _, marker in self._markers.all()}
+
     async def set_sent(self, folder_id: str, *, is_sent: bool) -> None:
         await self._run_blocking(partial(self._markers.set_sent, folder_id, is_sent))
 

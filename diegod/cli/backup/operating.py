@@ -38,7 +38,10 @@ _OVERVIEW: RecordView[BackupOverview] = RecordView(
 
 @verb(app, "now")
 async def now(session: Session) -> None:
-    """Back up the volumes, the images and the cluster state now."""
+    """Back up the volumes, the images and the cluster state now.
+
+    Without diegod backup setup, it takes only the local backups of the volumes.
+    """
     async with session.client() as client:
         await print_progress(session, client.backups.run("diegod backup now"))
         await print_not_covered(session, client)

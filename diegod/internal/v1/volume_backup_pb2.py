@@ -27,7 +27,7 @@ from diegod.v1 import volume_pb2 as diegod_dot_v1_dot_volume__pb2
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&diegod/internal/v1/volume_backup.proto\x12\x12\x64iegod.internal.v1\x1a\x16\x64iegod/v1/backup.proto\x1a\x16\x64iegod/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9d\x01\n\x1bOpenVolumeRepositoryRequest\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\x44\n\x05\x63laim\x18\x02 \x01(\x0e\x32\x35.diegod.internal.v1.OpenVolumeRepositoryRequest.Claim\"(\n\x05\x43laim\x12\x08\n\x04NONE\x10\x00\x12\n\n\x06\x43REATE\x10\x01\x12\t\n\x05PRUNE\x10\x02\"\xae\x02\n\x19OpenVolumeRepositoryReply\x12\x30\n\nrepository\x18\x01 \x01(\x0b\x32\x1c.diegod.v1.BackupDestination\x12\x16\n\x0e\x64\x65stination_id\x18\x02 \x01(\t\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\'\n\x03now\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0c\n\x04keep\x18\x05 \x01(\r\x12\x13\n\x0bkeep_weekly\x18\x06 \x01(\r\x12\x12\n\nis_granted\x18\x07 \x01(\x08\x12)\n\x05state\x18\x08 \x01(\x0b\x32\x1a.diegod.v1.RepositoryState\x12\x14\n\x0cis_check_due\x18\t \x01(\x08\x12\x12\n\nmust_exist\x18\n \x01(\x08\")\n\x17RunVolumeBackupsRequest\x12\x0e\n\x06verify\x18\x01 \x01(\x08\"B\n\x12VolumeBackupResult\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05index\x18\x02 \x01(\r\x12\x0f\n\x07problem\x18\x03 \x01(\t\"d\n\x1cListCellVolumeBackupsRequest\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\x17\n\x0flocal_volume_id\x18\x04 \x01(\x04\x32\x81\x01\n\x17VolumeRepositoryService\x12\x66\n\x04Open\x12/.diegod.internal.v1.OpenVolumeRepositoryRequest\x1a-.diegod.internal.v1.OpenVolumeRepositoryReply2\x95\x02\n\x13VolumeBackupService\x12\\\n\x03Run\x12+.diegod.internal.v1.RunVolumeBackupsRequest\x1a&.diegod.internal.v1.VolumeBackupResult0\x01\x12[\n\x04List\x12\x30.diegod.internal.v1.ListCellVolumeBackupsRequest\x1a!.diegod.v1.ListVolumeBackupsReply\x12\x43\n\x06\x42\x61\x63kUp\x12\x1e.diegod.v1.BackUpVolumeRequest\x1a\x17.diegod.v1.VolumeBackup0\x01\x42%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&diegod/internal/v1/volume_backup.proto\x12\x12\x64iegod.internal.v1\x1a\x16\x64iegod/v1/backup.proto\x1a\x16\x64iegod/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9d\x01\n\x1bOpenVolumeRepositoryRequest\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\x44\n\x05\x63laim\x18\x02 \x01(\x0e\x32\x35.diegod.internal.v1.OpenVolumeRepositoryRequest.Claim\"(\n\x05\x43laim\x12\x08\n\x04NONE\x10\x00\x12\n\n\x06\x43REATE\x10\x01\x12\t\n\x05PRUNE\x10\x02\"\xae\x02\n\x19OpenVolumeRepositoryReply\x12\x30\n\nrepository\x18\x01 \x01(\x0b\x32\x1c.diegod.v1.BackupDestination\x12\x16\n\x0e\x64\x65stination_id\x18\x02 \x01(\t\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\'\n\x03now\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0c\n\x04keep\x18\x05 \x01(\r\x12\x13\n\x0bkeep_weekly\x18\x06 \x01(\r\x12\x12\n\nis_granted\x18\x07 \x01(\x08\x12)\n\x05state\x18\x08 \x01(\x0b\x32\x1a.diegod.v1.RepositoryState\x12\x14\n\x0cis_check_due\x18\t \x01(\x08\x12\x12\n\nmust_exist\x18\n \x01(\x08\"\xfc\x02\n\x0cLocalCatalog\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x11\n\tvolume_id\x18\x03 \x01(\x04\x12\r\n\x05index\x18\x04 \x01(\r\x12(\n\x07\x62\x61\x63kups\x18\x05 \x03(\x0b\x32\x17.diegod.v1.VolumeBackup\x12\x0e\n\x06pinned\x18\x06 \x03(\t\x12\x13\n\x0b\x66ingerprint\x18\x07 \x01(\x0c\x12\x0e\n\x06\x64ue_at\x18\x08 \x01(\x01\x12\x14\n\x0cunused_since\x18\t \x01(\x01\x12\x0f\n\x07problem\x18\n \x01(\t\x12\x30\n\x0cshortened_at\x18\x0b \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0f\n\x07size_mb\x18\x0c \x01(\x04\x12\x11\n\tgrowth_mb\x18\r \x01(\x04\x12\x11\n\tis_untidy\x18\x0e \x01(\x08\x12)\n\x05state\x18\x0f \x01(\x0b\x32\x1a.diegod.v1.RepositoryState\x12\x12\n\ndamaged_at\x18\x10 \x01(\x01\"=\n\x17RunVolumeBackupsRequest\x12\x0e\n\x06verify\x18\x01 \x01(\x08\x12\x12\n\nonly_local\x18\x02 \x01(\x08\"B\n\x12VolumeBackupResult\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05index\x18\x02 \x01(\r\x12\x0f\n\x07problem\x18\x03 \x01(\t\"d\n\x1cListCellVolumeBackupsRequest\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\x17\n\x0flocal_volume_id\x18\x04 \x01(\x04\x32\x81\x01\n\x17VolumeRepositoryService\x12\x66\n\x04Open\x12/.diegod.internal.v1.OpenVolumeRepositoryRequest\x1a-.diegod.internal.v1.OpenVolumeRepositoryReply2\x95\x02\n\x13VolumeBackupService\x12\\\n\x03Run\x12+.diegod.internal.v1.RunVolumeBackupsRequest\x1a&.diegod.internal.v1.VolumeBackupResult0\x01\x12[\n\x04List\x12\x30.diegod.internal.v1.ListCellVolumeBackupsRequest\x1a!.diegod.v1.ListVolumeBackupsReply\x12\x43\n\x06\x42\x61\x63kUp\x12\x1e.diegod.v1.BackUpVolumeRequest\x1a\x17.diegod.v1.VolumeBackup0\x01\x42%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -41,14 +41,16 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_OPENVOLUMEREPOSITORYREQUEST_CLAIM']._serialized_end=301
   _globals['_OPENVOLUMEREPOSITORYREPLY']._serialized_start=304
   _globals['_OPENVOLUMEREPOSITORYREPLY']._serialized_end=606
-  _globals['_RUNVOLUMEBACKUPSREQUEST']._serialized_start=608
-  _globals['_RUNVOLUMEBACKUPSREQUEST']._serialized_end=649
-  _globals['_VOLUMEBACKUPRESULT']._serialized_start=651
-  _globals['_VOLUMEBACKUPRESULT']._serialized_end=717
-  _globals['_LISTCELLVOLUMEBACKUPSREQUEST']._serialized_start=719
-  _globals['_LISTCELLVOLUMEBACKUPSREQUEST']._serialized_end=819
-  _globals['_VOLUMEREPOSITORYSERVICE']._serialized_start=822
-  _globals['_VOLUMEREPOSITORYSERVICE']._serialized_end=951
-  _globals['_VOLUMEBACKUPSERVICE']._serialized_start=954
-  _globals['_VOLUMEBACKUPSERVICE']._serialized_end=1231
+  _globals['_LOCALCATALOG']._serialized_start=609
+  _globals['_LOCALCATALOG']._serialized_end=989
+  _globals['_RUNVOLUMEBACKUPSREQUEST']._serialized_start=991
+  _globals['_RUNVOLUMEBACKUPSREQUEST']._serialized_end=1052
+  _globals['_VOLUMEBACKUPRESULT']._serialized_start=1054
+  _globals['_VOLUMEBACKUPRESULT']._serialized_end=1120
+  _globals['_LISTCELLVOLUMEBACKUPSREQUEST']._serialized_start=1122
+  _globals['_LISTCELLVOLUMEBACKUPSREQUEST']._serialized_end=1222
+  _globals['_VOLUMEREPOSITORYSERVICE']._serialized_start=1225
+  _globals['_VOLUMEREPOSITORYSERVICE']._serialized_end=1354
+  _globals['_VOLUMEBACKUPSERVICE']._serialized_start=1357
+  _globals['_VOLUMEBACKUPSERVICE']._serialized_end=1634
 # @@protoc_insertion_point(module_scope)

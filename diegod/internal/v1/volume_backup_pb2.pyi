@@ -3,10 +3,13 @@
 isort:skip_file
 Automatic backups of volumes. Not for clients."""
 
+from collections import abc as _abc
 from diegod.v1 import backup_pb2 as _backup_pb2
+from diegod.v1 import volume_pb2 as _volume_pb2
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf import timestamp_pb2 as _timestamp_pb2
+from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 import builtins as _builtins
 import sys
@@ -111,19 +114,100 @@ class OpenVolumeRepositoryReply(_message.Message):
 Global___OpenVolumeRepositoryReply: _TypeAlias = OpenVolumeRepositoryReply  # noqa: Y015
 
 @_typing.final
+class LocalCatalog(_message.Message):
+    """The file next to the repository of one directory's local backups. Times are seconds since 1970."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    VOLUME_ID_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    BACKUPS_FIELD_NUMBER: _builtins.int
+    PINNED_FIELD_NUMBER: _builtins.int
+    FINGERPRINT_FIELD_NUMBER: _builtins.int
+    DUE_AT_FIELD_NUMBER: _builtins.int
+    UNUSED_SINCE_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    SHORTENED_AT_FIELD_NUMBER: _builtins.int
+    SIZE_MB_FIELD_NUMBER: _builtins.int
+    GROWTH_MB_FIELD_NUMBER: _builtins.int
+    IS_UNTIDY_FIELD_NUMBER: _builtins.int
+    STATE_FIELD_NUMBER: _builtins.int
+    DAMAGED_AT_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    volume_id: _builtins.int
+    index: _builtins.int
+    fingerprint: _builtins.bytes
+    """Of the files in the newest backup. Empty: unknown"""
+    due_at: _builtins.float
+    unused_since: _builtins.float
+    """When the directory was moved or removed. 0: it is in use"""
+    problem: _builtins.str
+    size_mb: _builtins.int
+    growth_mb: _builtins.int
+    """What the newest backup has added"""
+    is_untidy: _builtins.bool
+    """The repository may have data that no backup needs"""
+    damaged_at: _builtins.float
+    @_builtins.property
+    def backups(self) -> _containers.RepeatedCompositeFieldContainer[_volume_pb2.VolumeBackup]:
+        """Oldest first"""
+
+    @_builtins.property
+    def pinned(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The ids of those that a user or a release has requested"""
+
+    @_builtins.property
+    def shortened_at(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def state(self) -> _backup_pb2.RepositoryState: ...
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        volume_id: _builtins.int = ...,
+        index: _builtins.int = ...,
+        backups: _abc.Iterable[_volume_pb2.VolumeBackup] | None = ...,
+        pinned: _abc.Iterable[_builtins.str] | None = ...,
+        fingerprint: _builtins.bytes = ...,
+        due_at: _builtins.float = ...,
+        unused_since: _builtins.float = ...,
+        problem: _builtins.str = ...,
+        shortened_at: _timestamp_pb2.Timestamp | None = ...,
+        size_mb: _builtins.int = ...,
+        growth_mb: _builtins.int = ...,
+        is_untidy: _builtins.bool = ...,
+        state: _backup_pb2.RepositoryState | None = ...,
+        damaged_at: _builtins.float = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["shortened_at", b"shortened_at", "state", b"state"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "damaged_at", b"damaged_at", "domain", b"domain", "due_at", b"due_at", "fingerprint", b"fingerprint", "growth_mb", b"growth_mb", "index", b"index", "is_untidy", b"is_untidy", "name", b"name", "pinned", b"pinned", "problem", b"problem", "shortened_at", b"shortened_at", "size_mb", b"size_mb", "state", b"state", "unused_since", b"unused_since", "volume_id", b"volume_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___LocalCatalog: _TypeAlias = LocalCatalog  # noqa: Y015
+
+@_typing.final
 class RunVolumeBackupsRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     VERIFY_FIELD_NUMBER: _builtins.int
+    ONLY_LOCAL_FIELD_NUMBER: _builtins.int
     verify: _builtins.bool
+    only_local: _builtins.bool
     def __init__(
         self,
         *,
         verify: _builtins.bool = ...,
+        only_local: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["verify", b"verify"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["only_local", b"only_local", "verify", b"verify"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

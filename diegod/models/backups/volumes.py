@@ -17,7 +17,7 @@ _RETRY_S = 600.0
 SHORT_ID_DIGITS = 8
 
 
-class OffsiteVolumeError(Exception):
+class VolumeBackupError(Exception):
     """A volume's backup, or its restore from a backup, failed. Users see the message."""
 
 
@@ -79,25 +79,31 @@ def history(
     ]
 
 
+def source_of(volume: Volume, folder: VolumeFolder) -> tuple[str, int]:
+    """Return the volume's name and the index whose backup the directory's refill restores."""
+    refill = folder.refill
+    return (refill.source, refill.source_index) if refill.source else (volume.name, folder.index)
+
+
 def choose(
     backups: Sequence[VolumeBackup], volume: Volume, folder: VolumeFolder, cluster_id: str
 ) -> VolumeBackup:
     """Return the backup to restore the directory from. `backups` must be sorted oldest first.
 
-    Raise OffsiteVolumeError if no backup is suitable.
+    Raise VolumeBackupError if no backup is suitable.
     """
     command = recover_command(volume, folder.index)
     listing = command.replace("recover", "backups", 1)
     if wanted := folder.refill.snapshot_id:
         found = [each for each in backups if each.id.startswith(wanted)]
         if len(found) != 1:
-            raise OffsiteVolumeError(f"it has no backup {wanted}. To list its backups: {listing}")
+            raise VolumeBackupError(f"it has no backup {wanted}. To list its backups: {listing}")
         return found[0]
     own = history(backups, folder, cluster_id)
     if own and own[-1].consistent:
         return own[-1]
     empty = f"To start with an empty volume: {command} --empty"
     if not backups:
-        raise OffsiteVolumeError(f"it has no off-site backup. {empty}")
+        raise VolumeBackupError(f"it has no off-site backup. {empty}")
     why = "its newest backup is not crash-consistent" if own else "its backups are of earlier data"
-    raise OffsiteVolumeError(f"{why}. Run {listing}, then {command} --snapshot ID. {empty}")
+    raise VolumeBackupError(f"{why}. Run {listing}, then {command} --snapshot ID. {empty}")

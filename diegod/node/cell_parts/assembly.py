@@ -210,8 +210,9 @@ class AssembledCell:
             cell_id, volumes, records, self.dialer, users, _in_thread
         )
         self._backups, self._refills = make_volume_backups(
-            settings, self.data, agent, volumes, records, clock
+            settings, self.data, agent, volumes, records, images.free_caches, clock
         )
+        images.last_resort = self._backups.local.space.free_space_if_enough
         self._replication = make_replication(
             settings, self.data, agent, volumes, records, self.dialer, clock, self.ids
         )
@@ -254,7 +255,7 @@ class AssembledCell:
         self._cleaner = cleaner = DiskCleaner(
             partial(free_bytes, data),
             self.settings.cell.min_free_disk_mb,
-            [each.free_space for each in stores],
+            [each.free_space for each in (*stores, self._backups)],
             self.agent.row.report_disk_problem,
             probe.problem,
         )
@@ -313,7 +314,7 @@ class AssembledCell:
             *(self._forwarder.keep_forwarding, self._api_socket.keep_serving),
             *(self._cleaner.keep_watching, self._traffic.keep, self._builds.keep_cleaning),
             *(self._backups.keep, self._refills.keep, self._unsaved.keep_checking),
-            *(self._databases.keep_reading, self._history.keep_recording),
+            *(self._databases.keep_reading, self._history.keep_recording, self._backups.keep_space),
         ]
 
     async def close(self) -> None:

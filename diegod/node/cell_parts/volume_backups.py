@@ -1,13 +1,17 @@
-"""Assembles a cell's off-site backups and refills of volumes."""
+"""Assembles a cell's backups and refills of volumes."""
 
 import asyncio
 from pathlib import Path
 
 from diegod.cellruntime.agent import Agent
+from diegod.cellruntime.disk.disk_gc import FreesSpace
 from diegod.cellruntime.volumes.backups.freezer import thaw_recorded
+from diegod.cellruntime.volumes.backups.local import LocalVolumeBackups
+from diegod.cellruntime.volumes.backups.local_space import LocalSpace
+from diegod.cellruntime.volumes.backups.private_copies import PAUSE_RECORD, PrivateCopies
 from diegod.cellruntime.volumes.backups.refills import VolumeRefills
 from diegod.cellruntime.volumes.backups.repository import DomainRepositories
-from diegod.cellruntime.volumes.backups.service import PAUSE_RECORD, VolumeBackups
+from diegod.cellruntime.volumes.backups.service import VolumeBackups
 from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.config.schema import Settings
 from diegod.node.cell_parts.volumes import VolumesOfBbs
@@ -23,6 +27,7 @@ def make_volume_backups(
     agent: Agent,
     volumes: CellVolumes,
     records: VolumesOfBbs,
+    free_caches: FreesSpace,
     clock: Clock,
 ) -> tuple[VolumeBackups, VolumeRefills]:
     """Create the backup and refill services.
@@ -33,8 +38,13 @@ def make_volume_backups(
     thaw_recorded(work / PAUSE_RECORD)
     reserve_bytes = (settings.cell.min_free_disk_mb + _MARGIN_MB) << 20
     repositories = DomainRepositories(records.open_repository, work / "cache", reserve_bytes)
-    common = settings.node.id, volumes, records, agent.directory_users
-    return (
-        VolumeBackups(*common, repositories, work, settings.cell.volumes.backup_pause_max_s, clock),
-        VolumeRefills(*common, repositories.restore, lambda function: asyncio.to_thread(function)),
+    cell, users = settings.cell, agent.directory_users
+    space = LocalSpace(
+        work / "local", cell.volumes.local_backup_percent, cell.min_free_disk_mb, free_caches, clock
+    )
+    copies = PrivateCopies(volumes, users, work, cell.volumes.backup_pause_max_s, clock)
+    local = LocalVolumeBackups(settings.node.id, space, copies, records, volumes.stored_ids, clock)
+    backups = VolumeBackups(local, repositories, records)
+    return backups, VolumeRefills(
+        settings.node.id, volumes, records, users, backups.restore, lambda f: asyncio.to_thread(f)
     )

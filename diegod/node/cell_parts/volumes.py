@@ -6,6 +6,7 @@ from diegod.internal.v1.command_pb2 import (
     Command,
     DropVolumeFolder,
     Outcome,
+    ReportLocalBackups,
     ReportRefill,
     ReportRepository,
     ReportVolumeBackup,
@@ -119,6 +120,9 @@ class VolumesOfBbs:
     async def report_backup(self, report: ReportVolumeBackup) -> None:
         cause = "the backup failed" if report.backup.problem else "the volume was backed up"
         await self.submit(Command(cause=cause, report_volume_backup=report))
+
+    async def report_local_backups(self, report: ReportLocalBackups) -> None:
+        await self.submit(Command(cause="its local backups changed", report_local_backups=report))
 
     async def report_repository(self, report: ReportRepository) -> None:
         await self.submit(Command(cause="the repository was checked", report_repository=report))

@@ -11,6 +11,7 @@ from diegod.models.backups.recovery_file import fingerprints_of
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.raftbbs.api.member_handle import ADDITIONAL_WRITE, MemberHandle, invalid
 from diegod.raftbbs.api.resources.volume_coverage import back_up_all, verify_all
+from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.offsite.access import RepositoryAccess
 from diegod.raftbbs.offsite.errors import BACKUP_ERRORS, reason_of
 from diegod.raftbbs.offsite.image_refill import ImageRefill
@@ -29,6 +30,7 @@ from diegod.world import Clock, Ids
 _SERVICE = "diegod.v1.BackupService"
 _LOCK_CHECK_S = 1.0
 _WAITING = "waiting for the backup or rehearsal that is in progress"
+_ONLY_LOCAL = "no backup survives the loss of its machine. To change that: diegod backup setup"
 
 
 class OffsiteBackupService:
@@ -94,6 +96,14 @@ class OffsiteBackupService:
     async def run(
         self, request: api.RunBackupRequest, caller: Principal
     ) -> AsyncIterator[BackupProgress]:
+        await self._require_leader()
+        with self._handle.state() as state:
+            has_local = state.cluster_format() >= FORMAT_8  # For 0.6 only
+        if has_local and not self._access.stored().destination.address:
+            async for name, problem in back_up_all(self._handle, self._dialer, only_local=True):
+                yield _of_volume(name, problem, "backed up to its cell's own disk")
+            yield BackupProgress(text=_ONLY_LOCAL, severity=BackupProgress.WARNING)
+            return
         await self._require_set_up()
         await self._handle.write(caller, request, c.Command(run_backup=c.RunBackup()))
         async for name, problem in back_up_all(self._handle, self._dialer):

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from diegod.cellruntime.core.keys import InstanceKey, key_of_handle
-from diegod.models.backups.volumes import OffsiteVolumeError
+from diegod.models.backups.volumes import VolumeBackupError
 from diegod.v1 import lrp_pb2, volume_pb2
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import Volume, VolumeFolder
@@ -43,7 +43,7 @@ class RefillStory:
             await asyncio.sleep(0.01)
         if self.failures_left:
             self.failures_left -= 1
-            raise OffsiteVolumeError("the repository is unreachable")
+            raise VolumeBackupError("the repository is unreachable")
         (files / "origin").write_text("backup")
         return files
 

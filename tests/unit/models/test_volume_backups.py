@@ -3,7 +3,7 @@
 import pytest
 
 from diegod.models.backups.policy import BackupPolicy
-from diegod.models.backups.volumes import OffsiteVolumeError, choose, due_at, expired
+from diegod.models.backups.volumes import VolumeBackupError, choose, due_at, expired
 from diegod.v1.record_pb2 import Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeBackup
 
@@ -46,5 +46,5 @@ def test_restore_ignores_backups_of_other_generations_and_other_clusters():
     "backups", [[], [backup(1, generation="h")], [backup(1), backup(2, consistent=False)]]
 )
 def test_restore_without_a_safe_backup_fails_and_suggests_the_recover_command(backups):
-    with pytest.raises(OffsiteVolumeError, match="diegod volume recover data --index 2 --empty"):
+    with pytest.raises(VolumeBackupError, match="diegod volume recover data --index 2 --empty"):
         choose(backups, Volume(name="data"), VolumeFolder(folder_id="g", index=2), "prod")

@@ -1,1 +1,1 @@
-"""Backs up a cell's volumes to the off-site repository, and refills lost volumes."""
+"""Backs up a cell's volumes to its own disk and off-site, and refills volumes from backups."""

@@ -21,7 +21,7 @@ from diegod.world import Clock
 
 _ATTEMPTS = 3
 #: Timestamps are coarse, and a write sets them before it changes the data.
-_SETTLE_S = 2.0
+SETTLE_S = 2.0
 
 
 class CaptureResult(NamedTuple):
@@ -60,7 +60,7 @@ class VolumeCapture:
                 for mirror in self._mirrors:
                     mirror.omit_optional()
                 return await self.run()
-            await asyncio.sleep(_SETTLE_S)
+            await asyncio.sleep(SETTLE_S)
         is_changed = await self._copy(0)  # the last attempt may have stopped within a file
         return CaptureResult(inconsistency=inconsistency if is_changed else "")
 
@@ -79,7 +79,7 @@ class VolumeCapture:
 
         A write to a memory mapping sets the timestamp only if its page has been flushed.
         """
-        settled_ns = int((self._clock.wall() - _SETTLE_S) * NS_PER_S)
+        settled_ns = int((self._clock.wall() - SETTLE_S) * NS_PER_S)
         for mirror in self._mirrors:
             await asyncio.to_thread(sync_file_system, mirror.source)
         return settled_ns

@@ -12,9 +12,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from diegod.cellruntime.volumes.backups.sparse_files import is_sparse
+
 _FICLONE = 0x40049409
 _BLOCK_BYTES = 256 * 1024
-_DEPTH_MAX = 200
+DEPTH_MAX = 200
 
 _FileVersion = tuple[int, int, int, int]
 
@@ -55,7 +57,7 @@ class DirectoryMirror:
 
     def _copy(self, source: int, target: str, depth: int) -> None:
         found = os.fstat(source)
-        is_changed = self._copied.pop(target, None) != _version(found)
+        is_changed = self._copied.pop(target, None) != version_of(found)
         self._changes += is_changed
         if is_changed:
             self._remove_unless_reusable(target, found)
@@ -70,11 +72,11 @@ class DirectoryMirror:
         if is_changed or stat.S_ISDIR(found.st_mode):
             _copy_attributes(source, target, found)
         if found.st_ctime_ns < self._settled_ns:
-            self._copied[target] = _version(found)
+            self._copied[target] = version_of(found)
 
     def _copy_directory(self, source: int, target: str, depth: int) -> None:
-        if depth > _DEPTH_MAX:
-            raise OSError(errno.ELOOP, f"directories are nested more than {_DEPTH_MAX} deep")
+        if depth > DEPTH_MAX:
+            raise OSError(errno.ELOOP, f"directories are nested more than {DEPTH_MAX} deep")
         with suppress(FileExistsError):
             os.mkdir(target, 0o700)
         surplus = set(os.listdir(target))
@@ -95,7 +97,7 @@ class DirectoryMirror:
             if stat.S_ISSOCK(found.st_mode):
                 return False
             is_plain = stat.S_ISREG(found.st_mode) and found.st_nlink == 1
-            if is_plain and self._copied.get(target) == _version(found):
+            if is_plain and self._copied.get(target) == version_of(found):
                 return True
             entry = os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=directory)
         except FileNotFoundError:
@@ -124,6 +126,9 @@ class DirectoryMirror:
             os.ftruncate(writing, found.st_size)
             if not _share_blocks(reading, writing):
                 self._copy_blocks(reading, writing, found.st_size)
+            if not is_sparse(found) and is_sparse(copied := os.fstat(writing)):
+                self._require_space(writing, found.st_size - copied.st_blocks * 512)
+                os.posix_fallocate(writing, 0, found.st_size)
 
     def _copy_blocks(self, source: int, target: int, size: int) -> None:
         """Write only the blocks that differ, so that holes stay holes."""
@@ -140,9 +145,9 @@ class DirectoryMirror:
             self._require_space(target)
             offset += os.pwrite(target, block, offset)
 
-    def _require_space(self, file: int) -> None:
+    def _require_space(self, file: int, needed_bytes: int = 0) -> None:
         space = os.fstatvfs(file)
-        if space.f_bavail * space.f_frsize < self._reserve_bytes:
+        if space.f_bavail * space.f_frsize < self._reserve_bytes + needed_bytes:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     def _remove_unless_reusable(self, target: str, wanted: os.stat_result) -> None:
@@ -201,7 +206,7 @@ def _end_of_data(file: int, offset: int, size: int) -> int:
     return size
 
 
-def _version(found: os.stat_result) -> _FileVersion:
+def version_of(found: os.stat_result) -> _FileVersion:
     return found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns
 
 

@@ -15,20 +15,20 @@ from typing import Protocol
 import structlog
 
 from diegod.cellruntime.interfaces import RunBlocking
+from diegod.cellruntime.volumes.backups.failures import PROBLEM_CHARACTERS_MAX
 from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.cellruntime.volumes.markers import Marker
 from diegod.cellruntime.volumes.users import DirectoryKey, DirectoryUsers
 from diegod.contracts.backend import BackendError
 from diegod.internal.v1.command_pb2 import ReportRefill
 from diegod.models.backoff import backoff_s
-from diegod.models.backups.volumes import OffsiteVolumeError
+from diegod.models.backups.volumes import VolumeBackupError
 from diegod.models.definitions.volume_locations import recover_command
 from diegod.models.errors import DomainError
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.v1.record_pb2 import Task, Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
-PROBLEM_CHARACTERS_MAX = 500
 _CHECK_EVERY_S = 1.0
 _RETRY_FIRST_S, _RETRY_MAX_S = 10.0, 300.0
 #: How many checks the client has to create the task of a refill.
@@ -143,7 +143,7 @@ class VolumeRefills:
             try:
                 try:
                     await self._report(volume, folder, folder_id=await self._fill(volume, folder))
-                except (OffsiteVolumeError, BackendError, OSError) as error:
+                except (VolumeBackupError, BackendError, OSError) as error:
                     problem = in_one_line(str(error), PROBLEM_CHARACTERS_MAX)
                     if problem != reported:
                         _log.warning("volume.refill_failed", volume=volume.name, why=problem)
@@ -171,7 +171,7 @@ class VolumeRefills:
         else:
             await self._download(volume, folder, place / _SCRATCH, folder_id, marker)
         if folder.refill.replace and self._users.is_mounted((volume.name, folder.index)):
-            raise OffsiteVolumeError("a container is using the volume")
+            raise VolumeBackupError("a container is using the volume")
         return folder_id
 
     async def _download(
@@ -212,6 +212,6 @@ class VolumeRefills:
         await self._records.report_refill(report)
 
 
-def _interrupted(volume: Volume, folder: VolumeFolder, why: str) -> OffsiteVolumeError:
+def _interrupted(volume: Volume, folder: VolumeFolder, why: str) -> VolumeBackupError:
     again = recover_command(volume, folder.index)
-    return OffsiteVolumeError(f"its task {folder.refill.task_guid} {why}. To try again: {again}")
+    return VolumeBackupError(f"its task {folder.refill.task_guid} {why}. To try again: {again}")

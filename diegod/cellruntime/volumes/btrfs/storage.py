@@ -20,7 +20,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from diegod.cellruntime.disk import directory_size
-from diegod.cellruntime.volumes.backups.repository import TOP
+from diegod.cellruntime.volumes.backups.snapshots import TOP
 from diegod.cellruntime.volumes.btrfs.holes import HoleRestorer
 from diegod.cellruntime.volumes.btrfs.ioctls import is_subvolume, subvolume_info
 from diegod.cellruntime.volumes.btrfs.programs import PART_BYTES, run, running

@@ -7,7 +7,7 @@ from typing import cast
 
 import structlog
 
-from diegod.cellruntime.volumes.backups.refills import PROBLEM_CHARACTERS_MAX
+from diegod.cellruntime.volumes.backups.failures import PROBLEM_CHARACTERS_MAX
 from diegod.cellruntime.volumes.replication.history import SnapshotId, history_of
 from diegod.cellruntime.volumes.replication.interfaces import (
     STORAGE_ERRORS,

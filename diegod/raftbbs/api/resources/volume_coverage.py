@@ -6,10 +6,13 @@ from collections.abc import AsyncIterator, Iterator
 from diegod.internal.v1.volume_backup_pb2 import RunVolumeBackupsRequest
 from diegod.models.backups.policy import BackupPolicy
 from diegod.models.backups.volumes import FIRST_BACKUP_S, destination_id, gets_backups
+from diegod.models.databases.names import PREFIX, volume_name
 from diegod.models.errors import DomainError
 from diegod.models.timestamps import seconds
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.core.cluster.backups import backup_policy, stored_backups
+from diegod.raftbbs.core.databases.lookup import stored_database
+from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.methods.internal import VolumeBackupApi
@@ -56,8 +59,26 @@ def excluded_data(state: StateView) -> Iterator[str]:
         yield f"host directory {name}: only volumes are backed up"
 
 
-def back_up_all(handle: MemberHandle, dialer: Dialer) -> AsyncIterator[VolumeResult]:
-    return _run_on_cells(handle, dialer, RunVolumeBackupsRequest())
+def local_exclusion(state: StateView, volume: Volume) -> str:
+    """Return why a volume gets no local backups, or ""."""
+    if state.cluster_format() < FORMAT_8:  # For 0.6 only
+        return "the cluster's upgrade has not finished"
+    if volume.driver:
+        return f"the driver {volume.driver} stores its data"
+    if volume.disposable:
+        return "it holds a preview's data or scratch data"
+    name = volume.name.removeprefix(PREFIX).partition("_")[0]
+    is_database = volume_name(volume.domain, name) == volume.name
+    record = stored_database(state, volume.domain, name) if is_database else None
+    if volume.replicated_by or (record is not None and record.engine == "postgres"):
+        return "PostgreSQL has its own archive, which diegod db restore reads"
+    return ""
+
+
+def back_up_all(
+    handle: MemberHandle, dialer: Dialer, *, only_local: bool = False
+) -> AsyncIterator[VolumeResult]:
+    return _run_on_cells(handle, dialer, RunVolumeBackupsRequest(only_local=only_local))
 
 
 def verify_all(handle: MemberHandle, dialer: Dialer) -> AsyncIterator[VolumeResult]:
@@ -77,7 +98,7 @@ async def _run_on_cells(
     slots = asyncio.Semaphore(_CONCURRENT_CELLS)
     await handle.read(stale=False)
     with handle.state() as state:
-        directories = list(_directories(state))
+        directories = list(_directories(state, only_local=request.only_local))
         for name, folder in directories:
             cell = state.cell(folder.cell_id)
             if (obstacle := _obstacle(state, folder)) or cell is None:
@@ -109,8 +130,12 @@ async def _run_on_cells(
             task.cancel()
 
 
-def _directories(state: StateView) -> Iterator[tuple[str, VolumeFolder]]:
+def _directories(
+    state: StateView, *, only_local: bool = False
+) -> Iterator[tuple[str, VolumeFolder]]:
     for volume in state.scan(Volume):
+        if only_local and local_exclusion(state, volume):
+            continue
         for folder in volume.folders if gets_backups(volume) and not volume.removing else ():
             yield name_of(volume.name, folder.index), folder
 

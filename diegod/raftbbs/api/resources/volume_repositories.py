@@ -1,6 +1,6 @@
-"""Gives cells the off-site repositories of their volumes, and lists a volume's backups."""
+"""Gives cells the off-site repositories of their volumes, and reports which backups are due."""
 
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import Callable, Collection
 
 from diegod.internal.v1 import volume_backup_pb2 as internal
 from diegod.internal.v1.command_pb2 import StoredBackups
@@ -8,40 +8,30 @@ from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryRequest as 
 from diegod.models.backups.destinations import domain_repository
 from diegod.models.backups.repositories import is_check_due
 from diegod.models.backups.volumes import destination_id, due_at, gets_backups
-from diegod.models.definitions.volume_locations import recover_command
 from diegod.models.errors import DomainError, Reason
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.raftbbs.api.member_handle import MemberHandle
-from diegod.raftbbs.api.resources.volume_coverage import cell_problem
+from diegod.raftbbs.api.resources.volume_coverage import local_exclusion
 from diegod.raftbbs.core.cluster.backups import backup_policy, repository_state, stored_backups
 from diegod.raftbbs.store.state import StateView
-from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
-from diegod.rpc.methods.internal import VolumeBackupApi
 from diegod.security.identity import Principal
 from diegod.v1 import volume_pb2 as api
 from diegod.v1.record_pb2 import Volume
 
-_LIST_TIMEOUT_S = 100.0
 #: How long a granted claim excludes others. Creating a repository times out sooner.
 _CLAIM_S = {OpenRequest.CREATE: 150.0, OpenRequest.PRUNE: 86_400.0}
 
 
 class VolumeRepositoryService:
-    def __init__(
-        self, handle: MemberHandle, dialer: Dialer | None, wall: Callable[[], float]
-    ) -> None:
+    def __init__(self, handle: MemberHandle, wall: Callable[[], float]) -> None:
         self._handle = handle
-        self._dialer = dialer
         self._wall = wall
         #: By repository address and claim: the cell that has it, and until when.
         self._claims: dict[tuple[str, int], tuple[str, float]] = {}
 
     def handlers(self) -> Handlers:
-        return {
-            "diegod.internal.v1.VolumeRepositoryService/Open": self.open,
-            "diegod.v1.VolumeService/ListBackups": self.list_backups,
-        }
+        return {"diegod.internal.v1.VolumeRepositoryService/Open": self.open}
 
     async def open(
         self, request: OpenRequest, caller: Principal
@@ -51,7 +41,7 @@ class VolumeRepositoryService:
         if not member.leadership.leads:
             raise member.not_leader()
         with self._handle.state() as state:
-            if caller.id not in _cells_of(state, request.domain):
+            if caller.id not in cells_of(state, request.domain):
                 message = f"cell {caller.id} has no volume of domain {request.domain}"
                 raise DomainError(Reason.PERMISSION_DENIED, message)
             stored, policy = stored_backups(state), backup_policy(state)
@@ -82,30 +72,10 @@ class VolumeRepositoryService:
         self._claims[address, claim] = cell_id, self._wall() + _CLAIM_S[claim]
         return True
 
-    async def list_backups(
-        self, request: api.ListVolumeBackupsRequest, caller: Principal
-    ) -> AsyncIterator[api.ListVolumeBackupsReply]:
-        await self._handle.read(stale=False)
-        with self._handle.state() as state:
-            volume = state.volume(request.name)
-            if volume is None:
-                raise DomainError(Reason.RESOURCE_NOT_FOUND, f'volume "{request.name}" not found')
-            cells = map(state.cell, sorted(_cells_of(state, volume.domain)))
-            cell = next((each for each in cells if not cell_problem(each)), None)
-        if cell is None or self._dialer is None:
-            raise DomainError(
-                Reason.RESOURCE_CONFLICT,
-                f"only a cell with a volume of domain {volume.domain} can read its backups, and "
-                "none is available. To restore the newest backup first: "
-                + recover_command(volume, request.index),
-            )
-        query = internal.ListCellVolumeBackupsRequest(
-            domain=volume.domain, name=volume.name, index=request.index
-        )
-        yield await self._dialer.call(cell.address, VolumeBackupApi.LIST, query, _LIST_TIMEOUT_S)
 
-
-def add_backup_plan(state: StateView, statuses: Iterable[api.VolumeStatus], now: float) -> None:
+def add_backup_plan(state: StateView, statuses: Collection[api.VolumeStatus], now: float) -> None:
+    for status in statuses:
+        status.gets_local_backups = not local_exclusion(state, status.volume)
     stored, policy = stored_backups(state), backup_policy(state)
     destination = destination_id(stored.destination)
     for status in statuses if stored.destination.address else ():
@@ -131,7 +101,7 @@ def _has_had_backups(state: StateView, stored: StoredBackups, domain: str) -> bo
     )
 
 
-def _cells_of(state: StateView, domain: str) -> set[str]:
+def cells_of(state: StateView, domain: str) -> set[str]:
     return {
         folder.refill.cell_id if folder.HasField("refill") else folder.cell_id
         for volume in state.scan(Volume)

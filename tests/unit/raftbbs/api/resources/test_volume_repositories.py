@@ -37,7 +37,7 @@ async def bbs(tmp_path):
 
 
 async def test_a_cell_gets_only_the_repositories_of_its_volumes(bbs):
-    service = VolumeRepositoryService(bbs.handle, None, lambda: 1.0)
+    service = VolumeRepositoryService(bbs.handle, lambda: 1.0)
     shop = await service.open(Open(domain="shop", claim=Open.CREATE), C1)
     blog = await service.open(Open(domain="blog", claim=Open.CREATE), C3)
     assert len({shop.repository.password, blog.repository.password, DESTINATION.password}) == 3
@@ -48,7 +48,7 @@ async def test_a_cell_gets_only_the_repositories_of_its_volumes(bbs):
 
 async def test_volumes_without_a_current_backup_are_due_and_not_covered(bbs):
     async def due() -> list[str]:
-        reply = await VolumeService(bbs.handle, None, lambda: LATER).list(ListVolumesRequest(), C1)
+        reply = await VolumeService(bbs.handle, lambda: LATER).list(ListVolumesRequest(), C1)
         return [each.volume.name for each in reply.volumes if each.due_indexes]
 
     at = {"seconds": LATER}
@@ -83,7 +83,7 @@ async def back_up(bbs, taken_at=LATER):
 
 
 async def test_a_repository_is_created_again_only_after_another_setup(bbs):
-    service = VolumeRepositoryService(bbs.handle, None, lambda: 1.0)
+    service = VolumeRepositoryService(bbs.handle, lambda: 1.0)
     await back_up(bbs)
     reply = await service.open(Open(domain="shop", claim=Open.CREATE), C2)
     assert (reply.must_exist, reply.is_granted) == (True, False)
