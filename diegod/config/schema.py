@@ -114,7 +114,8 @@ class BackupSettings:
     directory: str = setting(
         "",
         rules.optional_path,
-        "the directory for automatic backups of the BBS; empty: no automatic backups",
+        "the directory for automatic backups of the BBS; empty: a week of snapshots in the data "
+        "directory, to which the other keys do not apply",
     )
     every_h: float = setting(
         6.0, rules.hours(0.001, 8760), "the interval between automatic backups, in hours"

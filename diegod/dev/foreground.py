@@ -31,7 +31,7 @@ from diegod.process.statuses import DONE, WRONG_USAGE, StartError
 from diegod.raftbbs.offline import bootstrap
 from diegod.raftbbs.offline.dev_members import migrate_together
 from diegod.raftbbs.store.environment import STORE_DIRECTORY
-from diegod.world import Clock, Ids
+from diegod.world import Clock, Ids, SystemClock
 
 Say = Callable[[str], None]
 
@@ -189,7 +189,7 @@ def give_birth(layout: Layout, ids: Ids) -> None:
         else:
             bootstrap.init_store(each, ids, layout.cluster_id, voters)
     if len(voters) > 1:  # a sole member migrates its own store
-        migrate_together([Path(each.node.data_dir) for each in settings.values()])
+        migrate_together([Path(each.node.data_dir) for each in settings.values()], SystemClock())
 
 
 def _on_signals(stopping: asyncio.Event) -> list[int]:

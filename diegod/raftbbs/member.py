@@ -103,6 +103,7 @@ class Member:
         self.failing_sites: Sequence[FailingSite] = ()
         self.write_durations = Durations()
         self.backup_taken_at = 0.0  # the wall time of the last verified automatic backup
+        self.saved_before_upgrade = ""  # the path of that snapshot, while it is retained
         #: Returns the interval of off-site backups and the time of the last one, if they are on.
         self.offsite_schedule: Callable[[], tuple[float, float] | None] = lambda: None
         self._beside = ThreadPoolExecutor(1, "beside")  # its thread starts on first use

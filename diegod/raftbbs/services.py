@@ -70,6 +70,7 @@ from diegod.raftbbs.api.workloads.stories import StoryService
 from diegod.raftbbs.api.workloads.tasks import TaskService
 from diegod.raftbbs.api.workloads.watch import EventService
 from diegod.raftbbs.backup.automatic import Backups
+from diegod.raftbbs.backup.local import LocalSnapshots
 from diegod.raftbbs.controllers.databases.controller import DatabaseController
 from diegod.raftbbs.controllers.databases.performer import Surroundings
 from diegod.raftbbs.controllers.databases.service import DatabaseOperations
@@ -129,7 +130,9 @@ class MemberServices:
 
     def loops(self) -> list[Coroutine[Any, Any, None]]:
         member, dialer, clock = self._member, self._dialer, self._clock
+        live = self._options.live_backup  # a simulated member has none
         return [
+            *([LocalSnapshots(self._settings, member, clock, live).run()] if live else []),
             report_isolation_setting(MemberHandle(member), dialer, self._options.isolate_domains),
             self._instances.keep_current(MemberHandle(member)),
             review_cells(MemberHandle(member)),
@@ -138,7 +141,7 @@ class MemberServices:
             self._offsite.scheduler.run(),
             self._permissions.keep_checking_access(),
             refresh_caller_rules(MemberHandle(member), self.caller_rules),
-            Backups(self._settings, member, clock, self._options.live_backup).run(),
+            Backups(self._settings, member, clock, live).run(),
             FailingSiteWatch(MemberHandle(member), self._routers, clock).keep_checking(),
             self._git.keep_following(self._unguarded),
             self._databases.keep_running(),

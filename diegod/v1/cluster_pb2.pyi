@@ -119,6 +119,7 @@ class GetBbsStatusReply(_message.Message):
     HASH_FIELD_NUMBER: _builtins.int
     MEMBERS_REVISION_FIELD_NUMBER: _builtins.int
     KNOWN_ALARMS_FIELD_NUMBER: _builtins.int
+    SAVED_BEFORE_UPGRADE_FIELD_NUMBER: _builtins.int
     member_id: _builtins.str
     cluster_id: _builtins.str
     leader_id: _builtins.str
@@ -149,6 +150,8 @@ class GetBbsStatusReply(_message.Message):
     """This member's state hash at hash_index"""
     members_revision: _builtins.int
     """The revision of the membership record"""
+    saved_before_upgrade: _builtins.str
+    """The path of the snapshot that this member took before an upgrade, for a week"""
     @_builtins.property
     def replicated_time(self) -> _timestamp_pb2.Timestamp: ...
     @_builtins.property
@@ -194,10 +197,11 @@ class GetBbsStatusReply(_message.Message):
         hash: _builtins.bytes = ...,
         members_revision: _builtins.int = ...,
         known_alarms: _abc.Iterable[Global___Alarm] | None = ...,
+        saved_before_upgrade: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["replicated_time", b"replicated_time"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["alarms", b"alarms", "applied_index", b"applied_index", "clock_offset_s", b"clock_offset_s", "cluster_format", b"cluster_format", "cluster_id", b"cluster_id", "commit_index", b"commit_index", "epoch", b"epoch", "free_disk_bytes", b"free_disk_bytes", "hash", b"hash", "hash_index", b"hash_index", "key_names", b"key_names", "known_alarms", b"known_alarms", "leader_address", b"leader_address", "leader_id", b"leader_id", "log_first_index", b"log_first_index", "log_last_index", b"log_last_index", "member_id", b"member_id", "members", b"members", "members_revision", b"members_revision", "queued_writes", b"queued_writes", "rekey_percent", b"rekey_percent", "replicated_time", b"replicated_time", "revision", b"revision", "store_bytes", b"store_bytes", "term", b"term", "watches", b"watches"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["alarms", b"alarms", "applied_index", b"applied_index", "clock_offset_s", b"clock_offset_s", "cluster_format", b"cluster_format", "cluster_id", b"cluster_id", "commit_index", b"commit_index", "epoch", b"epoch", "free_disk_bytes", b"free_disk_bytes", "hash", b"hash", "hash_index", b"hash_index", "key_names", b"key_names", "known_alarms", b"known_alarms", "leader_address", b"leader_address", "leader_id", b"leader_id", "log_first_index", b"log_first_index", "log_last_index", b"log_last_index", "member_id", b"member_id", "members", b"members", "members_revision", b"members_revision", "queued_writes", b"queued_writes", "rekey_percent", b"rekey_percent", "replicated_time", b"replicated_time", "revision", b"revision", "saved_before_upgrade", b"saved_before_upgrade", "store_bytes", b"store_bytes", "term", b"term", "watches", b"watches"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -131,6 +131,8 @@ def test_an_upgrade_from_the_previous_release_loses_no_request(site, package, ol
     printed = upgrade_under_load(site, "## Upgrade all machines", m2, package)
 
     assert printed[-1].endswith(f"upgraded to {__version__}: m2, m3, m1\n")
+    saved = re.search(r"for a week\. On (\w+): (\S+)", printed[-1])
+    assert "is intact" in site.hosts[saved[1]].run(f"diegod bbs snapshot verify {saved[2]}").stderr
     assert "use shop-api.shop.internal" in m1.run("diegod upgrade check").stdout
     for project, results in calls(m1).items():
         assert len(results) > len(before[project])

@@ -175,6 +175,7 @@ def _fields(reply: GetBbsStatusReply) -> list[tuple[str, str]]:
         ("revision", f"{reply.revision} of epoch {reply.epoch}"),
         ("log", f"{reply.log_first_index}–{reply.log_last_index}, applied {reply.applied_index}"),
         ("store", f"{reply.store_bytes / 1024**2:.1f} MB"),
+        *(("before the upgrade", path) for path in [reply.saved_before_upgrade] if path),
         ("encryption", _encryption(reply)),
         ("watches", str(reply.watches)),
         ("clock offset", f"{reply.clock_offset_s:+.3f} s"),

@@ -129,20 +129,17 @@ def _key_files(config: Path | None) -> Mapping[str, str]:
 def ls(session: Session, config: ConfigOption = None) -> None:
     """List the automatic backups stored on this node.
 
-    Includes the backups of all members that write to this node's backup directory.
+    Includes the member's local snapshots, the one from before an upgrade, and the backups of all
+    members that write to a configured backup directory. Run it as root.
     """
     from diegod.config.load import load_settings
-    from diegod.raftbbs.backup.catalog import find_backups
+    from diegod.raftbbs.backup.catalog import LOCAL_DIRECTORY, find_on_node
 
     settings = load_settings(config, os.environ).settings
-    directory = settings.bbs.backup.directory
-    if not directory:
-        raise CliError(
-            "automatic backups are not configured. Set directory under [bbs.backup]", USAGE
-        )
-    now = session.clock.wall()
-    rows = find_backups(Path(directory), settings.cluster.name)
-    print_rows(session, _kept_view(now), list(rows))
+    local = Path(settings.node.data_dir, LOCAL_DIRECTORY)
+    if not all(os.access(each, os.X_OK) for each in (local.parent, local) if os.path.exists(each)):
+        raise CliError(f"cannot read {local}. Run the command as root", FAILED)
+    print_rows(session, _kept_view(session.clock.wall()), [*find_on_node(settings)])
 
 
 @verb(app, "restore")

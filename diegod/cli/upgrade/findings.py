@@ -103,9 +103,8 @@ def of_cluster(status: GetBbsStatusReply, own: Own) -> Iterator[UpgradeFinding]:
             "then, new features are rejected and containers keep running. After that, you cannot "
             "downgrade"
         )
-        yield UpgradeFinding(
-            "format", NOTE, finding, "save a backup first: diegod bbs snapshot save FILE"
-        )
+        saved = "each member first saves its store on its own disk, and retains that for a week"
+        yield UpgradeFinding("format", NOTE, finding, saved)
     else:
         yield UpgradeFinding("format", OK, what)
     for alarm in status.alarms:

@@ -157,6 +157,11 @@ async def _confirm_and_run(upgrade: RollingUpgrade, *, yes: bool) -> None:
         done = ", ".join(upgrade.upgraded) or "none"
         upgrade.session.say(f"the upgrade stopped (installed: {done}). Run it again to continue")
         raise
+    if (member := await upgrade.client.bbs_status()).saved_before_upgrade:
+        upgrade.session.say(
+            "each upgraded BBS member retains its earlier store for a week. On "
+            f"{member.member_id}: {member.saved_before_upgrade}"
+        )
     skipped = f"; skipped: {', '.join(upgrade.skipped)}" if upgrade.skipped else ""
     upgrade.session.say(f"upgraded to {__version__}: {', '.join(upgrade.upgraded)}{skipped}")
     if count := len(upgrade.interrupted):

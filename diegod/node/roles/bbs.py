@@ -30,6 +30,7 @@ from diegod.raftbbs import failpoints
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.assembly import Outside, assemble
 from diegod.raftbbs.backup.automatic import sweep_copies
+from diegod.raftbbs.backup.local import save_before_upgrade
 from diegod.raftbbs.cell_checks import CellChecks
 from diegod.raftbbs.driver import ThreadDriver
 from diegod.raftbbs.loops import until_one_fails
@@ -76,7 +77,7 @@ async def _run_member(
     settings = live.current
     held = directory_lock.hold(Path(settings.node.data_dir))
     try:
-        environment, store_identity = _open_store(held.path / STORE_DIRECTORY, settings)
+        environment, store_identity = _open_store(held.path / STORE_DIRECTORY, settings, clock)
         try:
             await _serve(live, clock, ids, ready, who, environment, store_identity)
         except StoreFailed as error:  # such as a full disk, which may be temporary
@@ -94,14 +95,15 @@ def _arm_failpoint() -> None:
         raise StartError(str(error), WRONG_USAGE) from None
 
 
-def _open_store(path: Path, settings: Settings) -> tuple[Environment, StoreIdentity]:
-    keyring = load_configured_keyring(settings)
+def _open_store(path: Path, settings: Settings, clock: Clock) -> tuple[Environment, StoreIdentity]:
+    keyring, key_files = load_configured_keyring(settings), settings.bbs.encryption.keys
     try:
         environment, store_identity = opening.open_verified(
             path,
             member_id=settings.node.id,
             keyring=keyring,
             map_size=settings.bbs.max_store_mb << 20,
+            before_upgrade=lambda store: save_before_upgrade(store, clock.wall(), key_files),
         )
         _require_encryption(environment, keyring)
     except StoreRefused as error:

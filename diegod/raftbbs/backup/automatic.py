@@ -45,7 +45,7 @@ class BackupFailed(Exception):  # noqa: N818 - a sentence for the operator
 
 
 class Backups:
-    """Takes a member's backups. Does nothing if no directory is configured."""
+    """Takes a member's backups. Without a configured directory, `local` takes them."""
 
     def __init__(
         self,
@@ -163,6 +163,8 @@ def backed_up(
     now_s: float,
     key_files: KeyFiles = NO_FILES,
     gives_up: Callable[[], bool] = never,
+    *,
+    with_history: bool = True,
 ) -> Path:
     """Take a backup into a directory, and read it back with the keys of these files.
 
@@ -174,7 +176,7 @@ def backed_up(
     require_disk_space(environment, environment.path)
     require_disk_space(environment, directory)
     try:
-        manifest = take(environment, copy, now_s)
+        manifest = take(environment, copy, now_s, with_history=with_history)
         path = directory / name_of(manifest)
         unverified = path.with_name(path.name + UNVERIFIED)
         with (copy / DATA_FILE).open("rb") as data:

@@ -4,17 +4,22 @@ A backup has an extra suffix until it has been read back and verified. So the fi
 whether a backup is verified, and no separate record is needed.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
+from diegod.config.schema import Settings
 from diegod.raftbbs.backup import file
 from diegod.raftbbs.backup.file import BackupRefused, Manifest
 from diegod.raftbbs.core.cluster.backup_retention import Backup
 
 SUFFIX = ".backup"
 UNVERIFIED = ".unverified"
+#: In the data directory. The package gives the member every name that starts with `store`.
+LOCAL_DIRECTORY = "store.backups"
+#: In that directory, by the cluster format that the store had.
+BEFORE_UPGRADE = "before-upgrade-from-format-{}"
 
 
 @dataclass(frozen=True)
@@ -56,4 +61,21 @@ def find_backups(directory: Path, cluster_name: str, member_id: str = "") -> Seq
                 continue
             if manifest.cluster_name == cluster_name and member_id in ("", manifest.member_id):
                 found.append(Kept(path, manifest, verified))
-    return sorted(found, key=lambda each: (each.manifest.taken_at_s, each.path.name))
+    return _oldest_first(found)
+
+
+def find_before_upgrades(local: Path, cluster_name: str) -> Sequence[Kept]:
+    directories = local.glob(BEFORE_UPGRADE.format("*"))
+    return _oldest_first(x for each in directories for x in find_backups(each, cluster_name))
+
+
+def find_on_node(settings: Settings) -> Sequence[Kept]:
+    """Return the backups in all of a node's directories, oldest first."""
+    local, name = Path(settings.node.data_dir, LOCAL_DIRECTORY), settings.cluster.name
+    directories = {local, Path(settings.bbs.backup.directory or local)}
+    found = (x for each in directories for x in find_backups(each, name))
+    return _oldest_first([*found, *find_before_upgrades(local, name)])
+
+
+def _oldest_first(backups: Iterable[Kept]) -> Sequence[Kept]:
+    return sorted(backups, key=lambda each: (each.manifest.taken_at_s, each.path.name))

@@ -5,10 +5,12 @@ from collections.abc import Callable
 from pathlib import Path
 
 import diegod
+from diegod.models.cluster.oldest_release import OLDEST_FORMAT
 from diegod.raftbbs.backup.file import BackupRefused, Manifest, data_digest
 from diegod.raftbbs.raft.journal import LOG_TABLE, HardState, read_hard_state, read_term
 from diegod.raftbbs.store import identity
-from diegod.raftbbs.store.copies import open_copy
+from diegod.raftbbs.store.copies import open_copy, open_copy_like
+from diegod.raftbbs.store.counters import read_counters, write_counters
 from diegod.raftbbs.store.environment import DATA_FILE, Environment
 from diegod.raftbbs.store.identity import META_TABLE
 from diegod.raftbbs.store.key_registry import read_registry
@@ -19,11 +21,15 @@ from diegod.raftbbs.store.tables import Tables
 _SPARE_BYTES = 64 << 20
 
 
-def take(environment: Environment, folder: Path, now_s: float) -> Manifest:
+def take(
+    environment: Environment, folder: Path, now_s: float, *, with_history: bool = True
+) -> Manifest:
     """Copy the committed state to a separate directory, and return its manifest."""
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(mode=0o700)
     environment.copy(folder)
+    if not with_history:
+        _drop_history(environment, folder)
     with open_copy(
         folder,
         environment.keyring,
@@ -33,6 +39,23 @@ def take(environment: Environment, folder: Path, now_s: float) -> Manifest:
         described = _described(copy)
     size, digest = data_digest(folder / DATA_FILE)
     return described(now_s, size, digest)
+
+
+def _drop_history(environment: Environment, folder: Path) -> None:
+    """Remove the change history from a copy. It is most of an old store, and no restore uses it."""
+    smaller = folder / "smaller"
+    smaller.mkdir(mode=0o700)
+    with open_copy_like(folder, environment) as copy:
+        tables = Tables.open(copy)
+        with copy.begin_write() as transaction:
+            counters = read_counters(tables, transaction)
+            if counters.cluster_format < OLDEST_FORMAT:  # its own release must still read it
+                return
+            transaction.clear(tables.changes)
+            counters.changes, counters.compacted = 0, counters.revision
+            write_counters(tables, transaction, counters)
+        copy.copy(smaller)
+    (smaller / DATA_FILE).replace(folder / DATA_FILE)
 
 
 def require_disk_space(environment: Environment, folder: Path) -> None:

@@ -14,6 +14,7 @@ from pathlib import Path
 from diegod.models.cluster.oldest_release import OLDEST_FORMAT
 from diegod.process import directory_lock
 from diegod.process.statuses import PERMANENT_FAILURE, StartError
+from diegod.raftbbs.backup.local import save_before_upgrade
 from diegod.raftbbs.raft.api import Fatal
 from diegod.raftbbs.raft.journal import LOG_TABLE, last_index, read_term
 from diegod.raftbbs.raft.snapshot import INCOMING_DIRECTORY
@@ -24,9 +25,10 @@ from diegod.raftbbs.store.environment import DATA_FILE, STORE_DIRECTORY, Environ
 from diegod.raftbbs.store.identity import META_TABLE, StoreRefused
 from diegod.raftbbs.store.migration import migrate
 from diegod.raftbbs.store.tables import Tables
+from diegod.world import Clock
 
 
-def migrate_together(data_directories: Sequence[Path]) -> None:
+def migrate_together(data_directories: Sequence[Path], clock: Clock) -> None:
     """Do nothing unless a store has an earlier format. Raises StartError."""
     try:
         with ExitStack() as stack:
@@ -34,6 +36,7 @@ def migrate_together(data_directories: Sequence[Path]) -> None:
             if min(map(_cluster_format, stores)) >= OLDEST_FORMAT:
                 return
             newest = max(stores, key=lambda each: (_log_end(each), _cluster_format(each)))
+            save_before_upgrade(newest, clock.wall(), {})
             tables = Tables.open(newest)
             with newest.begin_write() as transaction:
                 migrate(tables, transaction)

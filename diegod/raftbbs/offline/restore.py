@@ -16,7 +16,7 @@ from diegod.process import directory_lock
 from diegod.process.encryption_keys import describe_missing_keys, load_configured_keyring
 from diegod.process.statuses import FAILED, PERMANENT_FAILURE, StartError
 from diegod.raftbbs.backup import file
-from diegod.raftbbs.backup.catalog import find_backups
+from diegod.raftbbs.backup.catalog import find_on_node
 from diegod.raftbbs.backup.check_store import check_in_subprocess
 from diegod.raftbbs.backup.file import BackupRefused, Manifest
 from diegod.raftbbs.backup.new_epoch import NewEpoch, begin_epoch, sole_voter
@@ -45,6 +45,8 @@ from diegod.world.atomic_files import sync_directory
 
 ASIDE_FOLDER = "store.new"
 BEFORE_FOLDER = "store.before-epoch-{}"
+#: An empty file. A second restore often follows before the new epoch has a backup.
+_USED_EPOCH = "store.used-epoch-{}"
 _REFUSALS = (
     BackupRefused,
     StoreRefused,
@@ -179,6 +181,7 @@ def _put_in_place(data: Path, reborn: NewEpoch) -> None:
     sync_directory(aside)
     if store.exists() and any(store.iterdir()):
         store.rename(data / BEFORE_FOLDER.format(reborn.identity.epoch))
+    (data / _USED_EPOCH.format(reborn.identity.epoch)).touch()
     aside.rename(store)  # this also replaces an empty directory
     sync_directory(data)
 
@@ -255,9 +258,7 @@ def _require_intact(store: Path, manifest: Manifest | None, settings: Settings) 
 
 def _next_epoch(manifest: Manifest, data: Path, settings: Settings) -> int:
     """Return an epoch above all known ones, because a backup may be restored more than once."""
-    epochs = [manifest.epoch]
-    if settings.bbs.backup.directory:
-        kept = find_backups(Path(settings.bbs.backup.directory), settings.cluster.name)
-        epochs += [each.manifest.epoch for each in kept]
-    epochs += [_epoch_of_directory(path) for path in data.glob(BEFORE_FOLDER.format("*"))]
+    epochs = [manifest.epoch, *(each.manifest.epoch for each in find_on_node(settings))]
+    for pattern in (BEFORE_FOLDER, _USED_EPOCH):
+        epochs += map(_epoch_of_directory, data.glob(pattern.format("*")))
     return max(epochs) + 1

@@ -6,6 +6,7 @@ identity record and the rows are checked. All checks finish before the member se
 need no subprocess, because a file that passes the page check cannot make LMDB crash.
 """
 
+from collections.abc import Callable
 from pathlib import Path
 
 from diegod.models.cluster.oldest_release import OLDEST_FORMAT, OLDEST_RELEASE
@@ -26,10 +27,12 @@ def open_verified(
     member_id: str | None = None,
     keyring: Keyring = NO_KEYS,
     map_size: int = MAP_SIZE_BYTES,
+    before_upgrade: Callable[[Environment], None] = lambda store: None,
 ) -> tuple[Environment, StoreIdentity]:
     """Open a store and verify that a member can use it. Raises StoreRefused or StoreFailed.
 
-    The store of a sole member is migrated if it has an earlier format.
+    The store of a sole member is migrated if it has an earlier format. `before_upgrade` first
+    receives each store whose format this version will change.
     """
     quarantine.reject_if_marked(directory)
     tables = _check_pages(directory)
@@ -45,7 +48,7 @@ def open_verified(
         ) from None
     try:
         _verify(environment, tables)
-        _require_format(environment, identity)
+        _require_format(environment, identity, before_upgrade)
     except BaseException:
         environment.close()
         raise
@@ -59,7 +62,9 @@ def _verify(environment: Environment, tables: tuple[str, ...]) -> None:
         raise damaged(environment.path, str(error)) from None
 
 
-def _require_format(environment: Environment, identity: StoreIdentity) -> None:
+def _require_format(
+    environment: Environment, identity: StoreIdentity, before_upgrade: Callable[[Environment], None]
+) -> None:
     tables = Tables.open(environment)
     with environment.begin_read() as transaction:
         state = StateView(tables, transaction)
@@ -72,15 +77,16 @@ def _require_format(environment: Environment, identity: StoreIdentity) -> None:
             "used the store"
         )
     is_joining = cluster_format == NO_FORMAT and identity.members_revision
-    if cluster_format >= OLDEST_FORMAT or is_joining:
+    if cluster_format == CLUSTER_FORMAT or is_joining:
         return
-    if len(listed.members) > 1:
+    if cluster_format < OLDEST_FORMAT and len(listed.members) > 1:
         raise StoreRefused(
             f"the store in {environment.path} has cluster format {cluster_format}, and a rolling "
             f"upgrade to this version starts from format {OLDEST_FORMAT}: install diegod "
             f"{OLDEST_RELEASE} on every machine first. To migrate the store offline instead, "
             "stop all members, run `diegod bbs recover` on one, and join the others again"
         )
+    before_upgrade(environment)
     with environment.begin_write() as transaction:
         migration.migrate(tables, transaction)
 

@@ -99,6 +99,7 @@ class ClusterService:
             cluster_format=counters.cluster_format,
             alarms=[alarm_text(each) for each in alarms if not each.is_summary],
             known_alarms=alarms,
+            saved_before_upgrade=member.saved_before_upgrade,
             free_disk_bytes=member.free_disk_bytes,
             queued_writes=member.load.queued_writes,
             hash_index=comparison.index if comparison else 0,

@@ -41,3 +41,4 @@ hash_index: 0
 hash: ""
 members_revision: 12
 known_alarms: []
+saved_before_upgrade: ""

@@ -60,6 +60,7 @@ bbs:
   hash: ""
   members_revision: 12
   known_alarms: []
+  saved_before_upgrade: ""
 mass_loss:
   lost: 3
   of: 4

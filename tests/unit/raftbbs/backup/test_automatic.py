@@ -437,7 +437,8 @@ def test_a_backup_can_be_restored_on_a_node_with_any_name(backup: Path, tmp_path
     assert (birth.cluster_id, birth.epoch) == (BIRTH.cluster_id, 2)
     assert [voter.id for voter in birth.voters] == ["n7"]
     assert birth.store_id != BIRTH.store_id
-    assert sorted(os.listdir(tmp_path / "new")) == [directory_lock.LOCK_FILE, "store"]
+    names = [directory_lock.LOCK_FILE, "store", "store.used-epoch-2"]
+    assert sorted(os.listdir(tmp_path / "new")) == names
     assert check_in_subprocess(tmp_path / "new" / "store").problems == []
 
 

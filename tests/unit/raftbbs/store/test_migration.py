@@ -24,6 +24,7 @@ from diegod.raftbbs.store.migration import migrate
 from diegod.raftbbs.store.opening import open_verified
 from diegod.raftbbs.store.tables import Tables
 from diegod.v1.database_pb2 import Database
+from diegod.world import SystemClock
 from tests.unit.raftbbs import bbs as member
 from tests.unit.raftbbs.core.replica_board import a_task
 from tests.unit.raftbbs.store.released_store import dump_store
@@ -165,6 +166,7 @@ def test_an_interrupted_migration_leaves_the_store_unchanged(tmp_path):
         assert (lines_of(environment), counters_of(environment).cluster_format) == (before, 3)
 
 
+@pytest.mark.integration
 def test_the_members_of_a_dev_cluster_get_the_store_with_the_longest_log(tmp_path):
     names = ("bbs-1", "bbs-2", "bbs-3")
     voters = tuple(Voter(name, "", "") for name in names)
@@ -178,10 +180,11 @@ def test_the_members_of_a_dev_cluster_get_the_store_with_the_longest_log(tmp_pat
                 append_unapplied(environment, *old_tail(3))
                 log_length = check(environment).counts["log"]
     shutil.copytree(tmp_path / "bbs-3", tmp_path / "interrupted")
-    migrate_together([tmp_path / name for name in names])
+    migrate_together([tmp_path / name for name in names], SystemClock())
     shutil.rmtree(tmp_path / "bbs-3")
     (tmp_path / "interrupted").rename(tmp_path / "bbs-3")
-    migrate_together([tmp_path / name for name in names])
+    migrate_together([tmp_path / name for name in names], SystemClock())
+    assert [*tmp_path.glob("bbs-2/store.backups/before-upgrade-from-format-3/*.backup")]
     states = []
     for name in names:
         environment, own = open_verified(tmp_path / name / STORE_DIRECTORY, member_id=name)
