@@ -13,7 +13,8 @@ _SECTIONS = (
     *("writes", "tasks", "sandbox", "gvisor", "first_container", "instances", "docker", "at_rest"),
     *("convergence", "dashboard", "lost", "machine", "ring", "scheduler", "slices", "images"),
     *("nginx", "push", "builds", "router", "services", "many_services", "rotation", "failover"),
-    *("database", "replicated_database", "history", "git", "round_trips", "idle", "scale"),
+    *("database", "replicated_database", "history", "git", "round_trips", "local_backups"),
+    *("idle", "scale"),
 )
 #: The sections with another function. Except for `scale`, they run only when they are named.
 _FUNCTIONS = {
@@ -53,7 +54,8 @@ _MINUTES = {
     "slices": 5,
     "compare": 14,
     "bbs": 20,
-    "disk_year": 25,
+    "disk_year": 40,
+    "local_backups": 4,
 }
 _SHORT_MINUTES = 2
 

@@ -3,6 +3,9 @@
 Each of 20 pushes gets a new base image, which is the worst case for 20 retained releases. Every
 fifth time, `db update` gets one too. The registry has only the newest bases. Finally, the app is
 rolled back to each retained release. MB is the size of the data directory's file system.
+
+A volume has 2 GB of incompressible data. Before each push, a tenth of it changes and it gets a
+local backup. The run fails if a command fails, or if the newest backup cannot be restored.
 """
 
 import os
@@ -24,9 +27,11 @@ from tests.small_disk import ext4, sampling_free_mb
 _DISK_MB = 22_500
 _CHANGES = 20
 _CHANGES_PER_DATABASE_UPDATE = 5
+_DATA_FILES = 20
+_WRITE = "for n in $(seq {} {}); do head -c 100M /dev/urandom >/data/$n || exit; done; sync"
 
 
-def main(disk_mb: int) -> None:
+def main(disk_mb: int) -> bool:
     packages.add_pypi("flask", "gunicorn", "psycopg[binary]")
     with tempfile.TemporaryDirectory() as name:
         (home := Path(name, "home")).mkdir()
@@ -36,20 +41,23 @@ def main(disk_mb: int) -> None:
                 minimal_push_cluster(Path(name), 1, DIEGOD_BBS__MIN_FREE_DISK_MB="512") as cluster,
             ):
                 print(f"the cluster and the package index use {_used_mb(disk)} MB", flush=True)
-                _measure(cluster, disk)
+                return _measure(cluster, disk)
         finally:
             ready_program.close()
 
 
-def _measure(cluster: PushCluster, disk: Path) -> None:
+def _measure(cluster: PushCluster, disk: Path) -> bool:
     python = ChangingBase(cluster.mirror, "python:3.13", PYTHON_BYTES)
     debian = ChangingBase(cluster.mirror, BASE_IMAGE)
     shutil.copytree(tree.ROOT / "docs/examples/visits", cluster.sources / "visits")
-    pushed = 0
+    cluster.run("volume", "create", "data", "--size", "2200")
+    pushed, passed = 0, _write(cluster, 1, _DATA_FILES)
     for change in range(_CHANGES + 1):
         if change % _CHANGES_PER_DATABASE_UPDATE == 0:
             debian.publish()
-            _step(cluster, disk, "db", "update" if change else "create", "db")
+            passed &= _step(cluster, disk, "db", "update" if change else "create", "db")
+        first = change * 2 % _DATA_FILES + 1
+        passed &= _write(cluster, first, first + 1) & _step(cluster, disk, "backup", "now")
         python.publish()
         cluster.write("visits", {"version": str(change)})
         if not _step(cluster, disk, "push", str(cluster.sources / "visits"), "--db", "db"):
@@ -60,6 +68,18 @@ def _measure(cluster: PushCluster, disk: Path) -> None:
     for release in range(max(1, pushed - APP_RELEASES_KEPT + 1), pushed):
         if _step(cluster, disk, "app", "rollback", "visits", "--to", str(release)):
             cluster.await_text("visits", "visits")
+        else:
+            passed = False
+    print(cluster.run("volume", "backups", "data").out, flush=True)
+    passed &= _step(cluster, disk, "volume", "restore", "data", "--as", "restored")
+    mounts = ("-v", "data:/a:ro", "-v", "restored:/b:ro")
+    passed &= _step(cluster, disk, "task", "run", "--rm", *mounts, "--", "diff", "-r", "/a", "/b")
+    return passed and pushed > _CHANGES
+
+
+def _write(cluster: PushCluster, first: int, last: int) -> bool:
+    task = ("task", "run", "--rm", "-v", "data:/data", "--", "sh", "-c", _WRITE.format(first, last))
+    return not cluster.dev.run(*task, timeout_s=600).status
 
 
 def _step(cluster: PushCluster, disk: Path, *command: str) -> bool:
@@ -78,4 +98,4 @@ def _used_mb(disk: Path) -> int:
 
 
 if __name__ == "__main__":
-    main(int(sys.argv[1]) if sys.argv[1:] else _DISK_MB)
+    sys.exit(0 if main(int(sys.argv[1]) if sys.argv[1:] else _DISK_MB) else "disk_year has failed")

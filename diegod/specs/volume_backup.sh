@@ -99,10 +99,15 @@ files=$(wc -l </tmp/sizes)
 bytes=$(awk '{ sum += $1 } END { printf "%.0f", sum }' /tmp/sizes)
 rm -rf /tmp/restored
 
+# Without holes, a restore allocates every block. A database relies on that when the disk is full.
+holes_mb=$(find "$what" -type f -size +1024k -exec stat -c '%s %b' {} + 2>/dev/null |
+    awk '$1 > $2 * 512 { sum += $1 - $2 * 512 } END { printf "%d", sum / 1048576 }')
+
 # Tagging changes the snapshot's id, so a tag identifies it from here on. `restic tag` exits with
 # status 0 even if it has changed nothing.
 this=backup=$snapshot
-if ! run_when_unlocked tag --set "verified,$this,files=$files,bytes=$bytes" "$snapshot" ||
+if ! run_when_unlocked tag --set "verified,$this,files=$files,bytes=$bytes,holes_mb=$holes_mb" \
+    "$snapshot" ||
     ! run snapshots --json --no-lock --host "$owner" --tag "verified,$this" ||
     [ -z "$(snapshot_ids)" ]; then
     fail_with_output "the backup is not valid: it can't be marked as verified"

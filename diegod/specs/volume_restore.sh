@@ -76,8 +76,12 @@ find_target() {
 # A lock that a killed prune has left must not delay a restore. Reading without a lock is safe: if
 # a live prune removes data meanwhile, the restore fails or its verification does.
 stage() {
-    # shellcheck disable=SC2046
-    set -- restore "$SNAPSHOT" --target "$restoring/staging" --verify $(sparse_flag)
+    sparse=$(sparse_flag)
+    if [ -n "$sparse" ] && run snapshots --json --no-lock "$SNAPSHOT"; then
+        ! grep -q '"holes_mb=0"' /tmp/out || sparse=""
+    fi
+    # shellcheck disable=SC2086
+    set -- restore "$SNAPSHOT" --target "$restoring/staging" --verify $sparse
     run "$@" && return
     is_locked || return 1
     echo "volume $VOLUME: the repository is locked; reading it without a lock" >&2

@@ -23,8 +23,16 @@ def create_repository(path: Path, password: str) -> None:
     It opens in milliseconds instead of half a second.
     """
     _restic(path, password, "init")
-    master = _restic(path, password, "cat", "masterkey", "--no-lock")
+    use_cheap_key(path, password)
+    for directory in (path / "data").iterdir():
+        directory.rmdir()  # restic creates them as needed; 256 of them are slow to copy
+
+
+def use_cheap_key(path: Path, password: str) -> None:
     [old] = (path / "keys").iterdir()
+    if json.loads(old.read_bytes())["N"] == 2:
+        return
+    master = _restic(path, password, "cat", "masterkey", "--no-lock")
     salt = os.urandom(64)
     derived = hashlib.scrypt(password.encode(), salt=salt, n=2, r=1, p=1, dklen=64)
     data = _encrypted(master, derived[:32], derived[32:48], derived[48:])
@@ -32,8 +40,6 @@ def create_repository(path: Path, password: str) -> None:
     key |= {"salt": b64encode(salt).decode(), "data": b64encode(data).decode()}
     old.unlink()
     _store(path / "keys", json.dumps(key).encode())
-    for directory in (path / "data").iterdir():
-        directory.rmdir()  # restic creates them as needed; 256 of them are slow to copy
 
 
 def add_exclusive_lock(path: Path, password: str, at: datetime, host: str = "lost-machine") -> None:

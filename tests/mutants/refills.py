@@ -17,6 +17,11 @@ def _from_any_cell(rule, view, command, context):
     return rule(view, command, context._replace(by=f"cell/{owner}"))
 
 
+def _of_any_volume(rule, view, command, context):
+    command.volume_id = view.volume(command.name).volume_id
+    return rule(view, command, context)
+
+
 REFILLS: tuple[Mutant, ...] = (
     Mutant(
         "volume-used-before-its-refill",
@@ -61,5 +66,13 @@ REFILLS: tuple[Mutant, ...] = (
         lambda surgery: surgery.rule("report_volume_backup", _from_any_cell),
         (f"{_TESTS}test_only_the_directorys_cell_reports_backups",),
         command="report_volume_backup",
+    ),
+    Mutant(
+        "report_local_backups/volume_id",
+        "core",
+        "a new volume appears to have the backups of an earlier one with its name",
+        lambda surgery: surgery.rule("report_local_backups", _of_any_volume),
+        (f"{_TESTS}test_a_cell_reports_only_its_own_local_backups_of_the_same_volume",),
+        command="report_local_backups",
     ),
 )

@@ -48,7 +48,7 @@ async def test_a_cell_gets_only_the_repositories_of_its_volumes(bbs):
 
 async def test_volumes_without_a_current_backup_are_due_and_not_covered(bbs):
     async def due() -> list[str]:
-        reply = await VolumeService(bbs.handle, lambda: LATER).list(ListVolumesRequest(), C1)
+        reply = await VolumeService(bbs.handle, None, lambda: LATER).list(ListVolumesRequest(), C1)
         return [each.volume.name for each in reply.volumes if each.due_indexes]
 
     at = {"seconds": LATER}
@@ -115,3 +115,10 @@ async def test_a_check_applies_only_to_its_destination(bbs):
     moved = BackupDestination(address="/elsewhere")
     await bbs.done(ANN, set_up_backups=c.SetUpBackups(destination=moved))
     assert (await bbs.say(C1, report_repository=report)).reason == Reason.RESOURCE_CONFLICT
+
+
+async def test_volumes_with_a_driver_get_no_local_backups(bbs):
+    volume = Volume(name="n", domain="d", driver="nfs")
+    await bbs.done(ANN, create_volume=c.CreateVolume(volume=volume))
+    listed = (await VolumeService(bbs.handle).list(ListVolumesRequest(), C1)).volumes
+    assert [each.volume.name for each in listed if not each.gets_local_backups] == ["n"]

@@ -14,7 +14,13 @@ from diegod.v1.record_pb2 import Cell, VolumeBackupState, VolumeFolder, VolumeRe
 from tests.unit.raftbbs.core.replica_board import ReplicaBoard
 from tests.unit.raftbbs.core.resources.test_volumes import create, lose, use
 
-OF_REFILLS = ("recover_volume", "assign_refill", "report_refill", "report_volume_backup")
+OF_REFILLS = (
+    "recover_volume",
+    "assign_refill",
+    "report_refill",
+    "report_volume_backup",
+    "report_local_backups",
+)
 CONFLICT = "ResourceConflict"
 
 
@@ -138,6 +144,39 @@ def test_only_the_directorys_cell_reports_backups(board):
     assert back_up(board, "c1", 2, problem="unreachable").unchanged
     backup = directory(board).backup
     assert (backup.snapshot_id, backup.problem) == ("a", "unreachable")
+
+
+def test_a_cell_reports_only_its_own_local_backups_of_the_same_volume(board):
+    def report_local(cell_id, about, count, volume_id=None):
+        volume_id = volume_id or board.state().volume("data").volume_id
+        backups = {"cell_id": about, "count": count}
+        command = c.ReportLocalBackups(name="data", volume_id=volume_id, backups=backups)
+        return board.say(f"cell/{cell_id}", report_local_backups=command)
+
+    assert report_local("c2", "c1", 3).reason == CONFLICT
+    assert report_local("c1", "c1", 3, volume_id=999).reason == "ResourceNotFound"
+    for cell_id, count in (("c2", 1), ("c1", 2), ("c1", 3), ("c2", 0)):
+        assert not report_local(cell_id, cell_id, count).reason
+    assert report_local("c1", "c1", 3).unchanged
+    volume = board.state().volume("data")
+    assert [(each.cell_id, each.count) for each in volume.local_backups] == [("c1", 3)]
+    assert not directory(board).HasField("backup")  # they are never the source of a recovery
+    assert not carried_over(volume, Opening(2, "bbs/m9", "restored", 0, True), 99).local_backups
+
+
+def test_a_new_directory_is_filled_from_another_volumes_backup(board):
+    def fill(**refill):
+        command = c.RecoverVolume(name="copy", refill={"snapshot_id": "0a", **refill})
+        return board.say("user/ann", recover_volume=command)
+
+    create(board, name="copy")
+    assert fill(cell_id="c2").reason == fill(source="data").reason == "ResourceNotFound"
+    [folder] = fill(source="data", cell_id="c2").volume.folders
+    use_copy = c.UseVolume(name="copy", work_domain="default", folder_id="empty")
+    assert as_cell(board, "c2", use_volume=use_copy).reason == CONFLICT
+    done = c.ReportRefill(name="copy", move=folder.move, folder_id="filled")
+    volume = as_cell(board, "c2", report_refill=done).volume
+    assert (generation_of(volume.folders[0]), volume.given_up_indexes) == ("filled", [])
 
 
 @pytest.mark.parametrize("machines_lost", [False, True])
