@@ -103,6 +103,7 @@ def of_schedule(schedule: TaskSchedule) -> Iterator[Command]:
 def of_volume(volume: Volume, schedules: Sequence[TaskSchedule]) -> Iterator[Command]:
     """Yield the commands for a volume. `schedules` are its backup schedules."""
     name, repository = volume.name, ("--repository", "SECRET")
+    source = () if volume.local_backups else repository
     if volume.removing:
         return
     yield "show its details", ("volume", "show", name)
@@ -115,12 +116,15 @@ def of_volume(volume: Volume, schedules: Sequence[TaskSchedule]) -> Iterator[Com
     for each in schedules:
         yield "run the scheduled backup now", ("task", "dispatch", each.name)
     if not schedules:
-        yield "back it up now", ("volume", "backup", name, *repository)
+        yield "back it up now", ("volume", "backup", name, *source)
         yield (
             "back it up every night",
             ("volume", "backup", name, *repository, "--cron", "0 3 * * *"),
         )
-    yield "list its snapshots", ("volume", "backups", name, *repository)
+    yield "list its snapshots", ("volume", "backups", name, *source)
+    if volume.local_backups:
+        beside = ("--to", "1 hour ago", "--as", f"{name}-old")
+        yield "restore a backup into a new volume", ("volume", "restore", name, *beside)
 
 
 def of_database(database: DatabaseSummary) -> Iterator[Command]:

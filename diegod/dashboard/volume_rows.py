@@ -13,7 +13,7 @@ from diegod.models.timestamps import seconds
 from diegod.specs.volume_backups import folder_of
 from diegod.status.replicas import used_mb
 from diegod.status.workload_texts import task_result
-from diegod.v1.record_pb2 import Task, TaskSchedule, VolumeFolder
+from diegod.v1.record_pb2 import LocalBackups, Task, TaskSchedule, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
 _Row = Mapping[str, Any]
@@ -58,7 +58,19 @@ def volume_row(
         "tasks": list(status.tasks),
         "schedules": [schedule_card(each, now) for each in schedules],
         "backups": runs[:_BACKUPS_LISTED],
+        "local_backups": [_local_backups(each) for each in volume.local_backups],
         **_latest(runs),
+    }
+
+
+def _local_backups(backups: LocalBackups) -> _Row:
+    return {
+        "cell": backups.cell_id,
+        "count": backups.count,
+        "oldest": seconds(backups.oldest_at),
+        "newest": seconds(backups.newest_at),
+        "size_mb": backups.size_mb,
+        "problem": backups.problem,
     }
 
 

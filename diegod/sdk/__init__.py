@@ -22,6 +22,7 @@ from diegod.deploy.databases.summary import (
     PrimaryChange,
     RestorablePeriod,
 )
+from diegod.deploy.volumes.listing import VolumeBackupSummary
 from diegod.models.deploy_errors import DeployError
 from diegod.sdk.blocking import SyncCluster, SyncForward, SyncProcess, SyncSandbox, connect
 from diegod.sdk.cluster import AsyncCluster, connect_async
@@ -72,6 +73,7 @@ __all__ = [
     "SyncSandbox",
     "TimedOutError",
     "UnknownOutcomeError",
+    "VolumeBackupSummary",
     "connect",
     "connect_async",
     "events",

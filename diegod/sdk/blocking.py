@@ -208,6 +208,10 @@ class SyncCluster(_Blocking[AsyncCluster]):
     db_recover = _blocking(AsyncCluster.db_recover)
     db_update = _blocking(AsyncCluster.db_update)
     db_remove = _blocking(AsyncCluster.db_remove)
+    volume_backups = _blocking(AsyncCluster.volume_backups)
+    volume_backup = _blocking(AsyncCluster.volume_backup)
+    volume_restore = _blocking(AsyncCluster.volume_restore)
+    volume_recover = _blocking(AsyncCluster.volume_recover)
     close = _blocking(AsyncCluster.close)
 
     def __enter__(self) -> Self:

@@ -29,6 +29,7 @@ from diegod.sdk.opening import opening
 from diegod.sdk.results import CommandResult, OutputCollector
 from diegod.sdk.sandbox import AsyncSandbox
 from diegod.sdk.tasks import run_task, submitted
+from diegod.sdk.volumes import VolumeMethods
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 
@@ -53,7 +54,7 @@ def connect_async(
     return AsyncCluster(client, on_event)
 
 
-class AsyncCluster(Deployments, AppMethods, DatabaseMethods):
+class AsyncCluster(Deployments, AppMethods, DatabaseMethods, VolumeMethods):
     """An asyncio connection to a cluster.
 
     At the end of its block, it waits for the jobs of `submit` and `map`, or cancels them after an

@@ -4,7 +4,7 @@ import asyncio
 import os
 from collections.abc import Collection, Mapping
 from contextlib import AsyncExitStack
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import BinaryIO, TypedDict, Unpack
 
@@ -31,7 +31,7 @@ from diegod.deploy.databases.summary import DatabaseSummary
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.deploy.waiting.task_follower import cancel_all
 from diegod.sdk.connection import ProgramCaller
-from diegod.sdk.definitions import megabytes
+from diegod.sdk.definitions import megabytes, restore_moment
 from diegod.sdk.deployments import File
 from diegod.sdk.errors import CommandFailedError
 from diegod.sdk.forwards import AsyncForward
@@ -203,10 +203,7 @@ class DatabaseMethods:
         archive in its repository.
         """
         caller, options = self._caller, _options("", cell, 0, 0, **settings)
-        if isinstance(to, timedelta):
-            to = datetime.fromtimestamp(caller.clock.wall(), UTC) - to
-        if to is not None and getattr(to, "tzinfo", None) is None:
-            raise ValueError("to must be a datetime with a time zone, or a timedelta")
+        to = restore_moment(to, caller.clock.wall())
         await restore_database(
             caller, caller.connected, name, new_name, to, options, is_replacement=replacement
         )

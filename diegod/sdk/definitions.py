@@ -1,7 +1,7 @@
 """Builds the task definition of a command or a sandbox from Python values. Pure."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from math import ceil
 from typing import TypedDict
 
@@ -111,3 +111,11 @@ def restrict_network(
         task.container.internal = True
     elif not workloads:
         task.container.network_mode = ContainerOptions.NONE
+
+
+def restore_moment(to: datetime | timedelta | None, now_s: float) -> datetime | None:
+    if isinstance(to, timedelta):
+        return datetime.fromtimestamp(now_s, UTC) - to
+    if to is not None and getattr(to, "tzinfo", None) is None:
+        raise ValueError("to must be a datetime with a time zone, or a timedelta")
+    return to

@@ -4,8 +4,9 @@
 """
 
 from collections.abc import Collection, Sequence
+from math import inf
 
-from diegod.models.definitions.volume_locations import recover_command
+from diegod.models.definitions.volume_locations import directory_of, recover_command
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.timestamps import nanoseconds
@@ -29,6 +30,61 @@ def newest_before(backups: Sequence[VolumeBackup], moment_s: float | None) -> Vo
         key=lambda each: (each.consistent, nanoseconds(each.taken_at), bool(each.cell_id)),
         default=None,
     )
+
+
+def choose_automatic(
+    backups: Sequence[VolumeBackup],
+    source: BackupSource,
+    wanted_id: str,
+    moment_s: float | None,
+    cell_id: str,
+) -> tuple[VolumeBackup, VolumeBackup | None]:
+    """Return the backup for `volume restore`, and a newer local one that the default passes over.
+
+    The default is the newest off-site backup, and otherwise the newest local one. `cell_id` is the
+    cell that must restore it, or "" for any. Raises DeployError.
+    """
+    recorded = (directory_of(source.volume or Volume(), source.index) or VolumeFolder()).backup
+    local = newest_before([each for each in backups if each.cell_id and each.consistent], None)
+    is_default = not wanted_id and moment_s is None
+    if is_default and not recorded.inconsistency:
+        wanted_id = recorded.snapshot_id
+    if wanted_id:
+        found = [each for each in backups if each.id.startswith(wanted_id)]
+        chosen = found[0] if len(found) == 1 else None
+        lack = f"{'several backups that start with' if found else 'no backup'} {wanted_id}"
+    elif is_default:
+        chosen, lack = local, "no current crash-consistent backup"
+    else:
+        backups = _without_copies(backups, recorded.cluster_id)
+        chosen, lack = newest_before(backups, moment_s), "no backup from before that time"
+    subject = f"nothing was restored: volume {source.full_name}"
+    if chosen is None:
+        flag = f" --index {source.index}" if source.index else ""
+        fix = f"Choose one from: diegod volume backups {source.name}{flag}"
+        reason = Reason.FAILED if wanted_id else Reason.RESOURCE_CONFLICT
+        raise DeployError(reason, f"{subject} has {lack}. {fix}")
+    if cell_id and chosen.cell_id not in ("", cell_id):
+        twins = [x for x in backups if x.taken_at == chosen.taken_at and not x.cell_id]
+        if not twins:
+            why = f"has that backup only on {chosen.cell_id}, but the target is on {cell_id}"
+            fix = f"To restore it there: diegod volume restore {source.name} --as NEW --snapshot"
+            raise DeployError(Reason.RESOURCE_CONFLICT, f"{subject} {why}. {fix} {chosen.id[:8]}")
+        chosen = twins[0]
+    is_passed_over = is_default and local and local.taken_at.seconds > chosen.taken_at.seconds
+    return chosen, local if is_passed_over else None
+
+
+def _without_copies(backups: Sequence[VolumeBackup], cluster_id: str) -> list[VolumeBackup]:
+    """Omit the off-site backups that a copy of the cluster took, such as in a drill."""
+    own = [x.taken_at.seconds for x in backups if x.cluster_id == cluster_id and not x.cell_id]
+    return [
+        each
+        for each in backups
+        if each.cell_id
+        or each.cluster_id == cluster_id
+        or each.taken_at.seconds < min(own or [inf])
+    ]
 
 
 def repository_of(backup_task: TaskDefinition) -> tuple[str, str] | None:

@@ -99,16 +99,23 @@ def source_index(snapshots: Iterable[VolumeSnapshot], volume: str, index: int) -
 
 
 def choose(
-    snapshots: Sequence[VolumeSnapshot], source: BackupSource, wanted_id: str = ""
+    snapshots: Sequence[VolumeSnapshot],
+    source: BackupSource,
+    wanted_id: str = "",
+    moment_s: float | None = None,
 ) -> VolumeSnapshot:
     """Return the snapshot to restore.
 
-    Without `wanted_id` it is the newest, if that choice is unambiguous. Raises NoSnapshotError or
-    AmbiguousSnapshotError.
+    Without `wanted_id` it is the newest at or before `moment_s`, if that choice is unambiguous.
+    A snapshot's own second always selects it. Raises NoSnapshotError or AmbiguousSnapshotError.
     """
     if wanted_id:
         return _checked(_with_id(snapshots, wanted_id), source)
     named = [each for each in backups_of(snapshots, source.full_name) if each.path is not None]
+    if moment_s is not None and named:
+        if not (earlier := [each for each in named if int(each.taken_at_s) <= moment_s]):
+            raise NoSnapshotError(f"volume {source.full_name} has no backup from before that time")
+        named = [each for each in earlier if int(each.taken_at_s) == moment_s] or earlier
     candidates = [each for each in named if each.domain in ("", source.domain)]
     if not candidates and not (named and source.is_explicit):
         hint = f". Domain {named[-1].domain} has one: add --from {source.name}" if named else ""

@@ -10,9 +10,9 @@ from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume import recovery
-from diegod.cli.volume.group import find
 from diegod.cli.volume.records import volume_view
 from diegod.deploy.checks.cluster_support import supported_format
+from diegod.deploy.volumes.lookup import find
 from diegod.models.databases.operations import OPERATIONS_FORMAT
 
 

@@ -1,22 +1,24 @@
-"""`diegod volume backup`: run a backup task now, or store a schedule of them."""
+"""`diegod volume backup`: take a local backup, run a backup task, or store a schedule of them."""
 
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
-from diegod.cli.terminal.session import Session
+from diegod.cli.definition.attached import run_attached
+from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
+from diegod.cli.terminal.render import print_row
+from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
-from diegod.cli.volume.group import IndexOption, NameArgument, app, find, reject_members
-from diegod.cli.volume.repository import (
-    FolderOption,
-    SecretOption,
-    run_task,
-)
+from diegod.cli.volume.group import IndexOption, NameArgument, app
+from diegod.cli.volume.repository import FolderOption, SecretOption
+from diegod.cli.volume.restoring import backup_view
 from diegod.deploy.checks.definitions import admitted
-from diegod.deploy.volumes.repositories import find_repository, fit_to_cells
+from diegod.deploy.volumes.listing import back_up
+from diegod.deploy.volumes.lookup import find, reject_members
+from diegod.deploy.volumes.repositories import find_repository, fit_to_cells, unique_guid
 from diegod.models.definitions import host_folders
+from diegod.models.errors import DomainError, Reason
 from diegod.specs import volume_backups
 from diegod.specs.volume_backups import PERIODS
 from diegod.v1.definition_pb2 import TaskDefinition, TaskScheduleDefinition
@@ -74,12 +76,15 @@ async def backup(
         ),
     ] = "",
 ) -> int:
-    """Back up a volume with restic, now or on a schedule.
+    """Back up a volume, now or on a schedule.
 
-    Each backup is verified by a test restore to a scratch directory before it is listed. --keep
-    applies only to backups of the same generation of the volume and the same --only.
+    Without options, the command takes a local backup on the disk of the volume's cell. A backup to
+    --repository is verified by a test restore before it is listed. --keep applies only to backups
+    of the same generation of the volume and the same --only.
 
     Examples:
+        # Take a local backup before a risky change
+        diegod volume backup data
         # Store the repository's location and password, then back up
         diegod secret set offsite RESTIC_REPOSITORY=@url.txt RESTIC_PASSWORD=@pw.txt
         diegod volume backup data --repository offsite
@@ -96,6 +101,17 @@ async def backup(
         status = await find(client, name, "diegod volume backup")
         reject_members(status.volume)
         volume = status.volume
+        if not cron:
+            _require_folder(volume, index)
+        others = sorted(each.index for each in volume.folders if each.index)
+        if others and not index:
+            session.say(
+                f"volume {name} has one directory per instance, and only directory 0 is backed "
+                f"up. Repeat the command with --index {', '.join(map(str, others))}"
+            )
+        if not (repository or folder or before or only or keep or cron):
+            await _back_up_locally(session, client, status, index)
+            return 0
         opened = await find_repository(client, repository, volume.domain, folder)
         definition = volume_backups.backup(volume, opened, index=index, only=path, keep=_kept(keep))
         if before:
@@ -104,18 +120,31 @@ async def backup(
             definition.run_before.args.extend(["-c", before])
         if folder:
             await _warn_if_shared(session, client, folder, volume.domain)
-        others = sorted(each.index for each in volume.folders if each.index)
-        if others and not index:
-            session.say(
-                f"volume {name} has one directory per instance, and only directory 0 is backed "
-                f"up. Repeat the command with --index {', '.join(map(str, others))}"
-            )
         await fit_to_cells(client, definition)
         if cron:
             await _schedule(session, client, definition, cron, zone, index)
             return 0
-    _require_folder(volume, index)
-    return await run_task(session, definition, f"backup-{name}")
+    definition.task_guid = unique_guid(f"backup-{name}")
+    admitted(definition)
+    try:
+        return FAILED if await run_attached(session, definition, remove=False) else 0
+    except DomainError as error:
+        if error.reason == Reason.RESOURCE_NOT_FOUND:
+            raise CliError(error.message, REFUSED) from None
+        raise
+
+
+async def _back_up_locally(
+    session: Session, client: "Client", status: VolumeStatus, index: int
+) -> None:
+    taken, name = await back_up(client, status, index), status.volume.name
+    flags = f"--snapshot {taken.short_id}" + (f" --index {index}" if index else "")
+    session.say(f"the files are in {taken.describe(session)}, which is lost with that disk")
+    if not taken.is_consistent:
+        session.say("warning: that backup is not crash-consistent")
+    session.say(f"To restore it within a week: diegod volume restore {name} {flags}")
+    if session.output not in (Output.TABLE, Output.WIDE):
+        print_row(session, backup_view(session), taken)
 
 
 def _require_folder(volume: Volume, index: int) -> None:

@@ -8,8 +8,9 @@ from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
-from diegod.cli.volume.group import NameArgument, app, find
+from diegod.cli.volume.group import NameArgument, app
 from diegod.cli.volume.records import print_volume
+from diegod.deploy.volumes.lookup import find
 from diegod.models.errors import DomainError, Reason
 
 _CAUSE = "diegod volume discard"

@@ -9,9 +9,10 @@ from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
-from diegod.cli.volume.group import NameArgument, app, find
+from diegod.cli.volume.group import NameArgument, app
 from diegod.cli.volume.records import print_volume
 from diegod.deploy.lookup.replica_cells import read_presence
+from diegod.deploy.volumes.lookup import find
 from diegod.models.definitions.volume_locations import (
     directory_of,
     intact_directories,

@@ -11,7 +11,8 @@ from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
-from diegod.cli.volume.group import IndexOption, NameArgument, app, find
+from diegod.cli.volume.group import IndexOption, NameArgument, app
+from diegod.deploy.volumes.lookup import find
 from diegod.status.replicas import lag_of, measurement_of, promotion_text
 from diegod.v1.record_pb2 import VolumeFolder
 from diegod.v1.volume_pb2 import VolumeMoveProgress, VolumeStatus

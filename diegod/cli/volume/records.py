@@ -12,7 +12,7 @@ from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
-from diegod.cli.volume.group import NameArgument, app, find
+from diegod.cli.volume.group import NameArgument, app
 from diegod.cli.volume.replication_flags import (
     MaxLossOption,
     ReplicasOption,
@@ -20,6 +20,7 @@ from diegod.cli.volume.replication_flags import (
     report_replication,
 )
 from diegod.deploy.lookup.replica_cells import read_presence
+from diegod.deploy.volumes.lookup import find
 from diegod.models.definitions.volume_locations import (
     LOCAL,
     generation_of,
@@ -83,6 +84,21 @@ def _offsite_fields(folder: VolumeFolder, now: float) -> Iterator[tuple[str, str
         yield "rehearsed", f"{rehearsed} ago" if rehearsed else "never (diegod backup verify)"
     if backup.problem:
         yield "off-site", f"failed {since(backup.attempted_at, now)} ago: {backup.problem}"
+
+
+def _local_fields(status: VolumeStatus, now: float) -> Iterator[tuple[str, str]]:
+    for each in status.volume.local_backups:
+        title = f"local backups {each.index}" if each.index else "local backups"
+        if each.count:
+            ages = f"{since(each.oldest_at, now)} to {since(each.newest_at, now)} old"
+            where = f"{amount_mb(each.size_mb)} on the disk of {each.cell_id}, and lost with it"
+            yield title, f"{each.count}, {ages}, {where}"
+        if each.problem:
+            yield title, f"the last one on {each.cell_id} failed: {each.problem}"
+        if shortened := since(each.shortened_at, now):
+            yield title, f"{each.cell_id} deleted one early {shortened} ago, for lack of disk space"
+    if status.gets_local_backups and not status.volume.local_backups:
+        yield "local backups", "none yet"
 
 
 def _driver(volume: Volume) -> str:
@@ -278,6 +294,7 @@ async def show(session: Session, name: NameArgument) -> None:
         fields.append((f"directory {folder.index}", about))
         fields += directory_fields(status, folder, is_present, now)
         fields += _offsite_fields(folder, now)
+    fields += _local_fields(status, now)
     fields += set_aside_fields(volume, now)
     names = {schedule_name(volume.name, folder.index) for folder in volume.folders}
     fields += [("backups", _backups(each, now)) for each in schedules if each.name in names]

@@ -9,8 +9,9 @@ from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
 from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
-from diegod.cli.volume.group import NameArgument, app, find, paused_backups
+from diegod.cli.volume.group import NameArgument, app
 from diegod.cli.volume.records import volume_view
+from diegod.deploy.volumes.lookup import find, paused_backups
 from diegod.models.definitions.volume_locations import intact_directories
 from diegod.status.replicas import complete_replicas, failover_command
 from diegod.v1.volume_pb2 import VolumeStatus

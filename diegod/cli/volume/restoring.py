@@ -1,248 +1,149 @@
-"""`diegod volume backups|restore`: list a volume's snapshots, and restore one."""
+"""`diegod volume backups|restore`: list a volume's backups, and restore one."""
 
-import re
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Annotated, Any
+from collections.abc import Callable
+from functools import partial
+from typing import Annotated
 
 import typer
 
-from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
-from diegod.cli.terminal.render import print_rows, text_table
-from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.asking import YesOption, is_agreed
+from diegod.cli.terminal.moments import parse_moment
+from diegod.cli.terminal.render import print_row, print_rows
+from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
-from diegod.cli.volume import offsite
-from diegod.cli.volume.group import (
-    IndexOption,
-    NameArgument,
-    app,
-    find,
-    paused_backups,
-    reject_members,
-)
-from diegod.cli.volume.repository import FolderOption, SecretOption, run_task
-from diegod.deploy.volumes.repositories import find_repository, fit_to_cells, read_snapshots
-from diegod.models.quantities import age
-from diegod.models.validation.defaults import DEFAULT_DOMAIN
-from diegod.specs import volume_backups, volume_snapshots
-from diegod.specs.volume_snapshots import (
-    AmbiguousSnapshotError,
-    BackupSource,
-    NoSnapshotError,
-    VolumeSnapshot,
-)
-from diegod.v1.record_pb2 import Volume
-from diegod.v1.volume_pb2 import VolumeStatus
+from diegod.cli.volume.group import IndexOption, NameArgument, app
+from diegod.cli.volume.repository import FolderOption, SecretOption
+from diegod.deploy.volumes.listing import VolumeBackupSummary, checked_snapshot_id, list_backups
+from diegod.deploy.volumes.restoring import RestoreOptions, VolumeRestore
+from diegod.models.quantities import age, amount
 from diegod.views.tables import Column, RecordView
-
-if TYPE_CHECKING:
-    from diegod.client import Client
-
-_SOURCE = re.compile(r"(?P<name>[A-Za-z0-9_-]+)(/(?P<index>[0-9]{1,9}))?")
 
 
 @verb(app, "backups")
 async def backups(
     session: Session,
     name: Annotated[
-        str, typer.Argument(metavar="NAME", help="Volume name. The volume may have been deleted.")
+        str,
+        typer.Argument(
+            metavar="NAME", help="Volume name. With --repository, it may have been deleted."
+        ),
     ],
     repository: SecretOption = "",
     folder: FolderOption = "",
     index: IndexOption = 0,
     domain: WorkDomainOption = None,
 ) -> None:
-    """List the verified backups of a volume.
+    """List the backups of a volume.
 
-    GENERATION distinguishes between volumes that have had the same name.
+    A backup whose LOCATION is the disk of a cell is lost with that disk. `volume restore --to`
+    accepts each TIME. GENERATION distinguishes between volumes that have had the same name.
     """
     async with session.client() as client:
-        volume = await _volume_named(client, name)
-        if volume is not None and domain and domain != volume.domain:
-            volume = None  # another domain has taken the name
-        if (
-            volume
-            and not (repository or folder)
-            and await offsite.has_offsite_repository(client, name)
-        ):
-            await offsite.list_offsite(session, client, volume, index)
-            return
-        domain = volume.domain if volume is not None else session.domain(domain) or DEFAULT_DOMAIN
-        opened = await find_repository(client, repository, domain, folder)
-        snapshots = await read_snapshots(session, client, name, domain, opened, cell_id="")
-    source = BackupSource(domain, name, index, volume)
-    rows = volume_snapshots.backups_of(snapshots, source.full_name)
-    print_rows(session, _view(source, session.clock.wall()), rows)
+        rows = await list_backups(
+            session, client, name, index, repository, folder, domain or "", session.domain(domain)
+        )
+    print_rows(session, backup_view(session), rows)
+    if (
+        rows
+        and all(each.cell_id for each in rows)
+        and session.output in (Output.TABLE, Output.WIDE)
+    ):
+        session.say("none of these backups survives the loss of its machine. See diegod backup -h")
 
 
 @verb(app, "restore")
 async def restore(
     session: Session,
     name: NameArgument,
-    repository: SecretOption = "",
-    folder: FolderOption = "",
+    to: Annotated[
+        str | None,
+        typer.Option(
+            "--to",
+            metavar="TIME",
+            help='Use the newest backup at or before this time, such as "2 hours ago" or '
+            "2026-12-24T08:00. Without a zone, it is this machine's local time.",
+        ),
+    ] = None,
     snapshot: Annotated[
         str,
-        typer.Option(
-            "--snapshot",
-            metavar="ID",
-            help="Snapshot ID from diegod volume backups (default: the latest).",
-        ),
+        typer.Option("--snapshot", metavar="ID", help="Use this backup of diegod volume backups."),
     ] = "",
+    new_name: Annotated[
+        str | None,
+        typer.Option(
+            "--as", metavar="NEW", help="Restore into a new volume. NAME can stay in use."
+        ),
+    ] = None,
     source: Annotated[
         str,
         typer.Option(
             "--from", metavar="VOLUME[/INDEX]", help="Restore from another volume's backup."
         ),
     ] = "",
+    repository: SecretOption = "",
+    folder: FolderOption = "",
     index: IndexOption = 0,
-) -> int:
+    yes: YesOption = False,
+) -> None:
     """Restore a volume from a backup.
 
-    The backup replaces the volume's contents. Stop all tasks and LRPs that use the volume first. To
-    restore to a specific cell, create the volume with --cell. If the choice of backup is ambiguous,
-    the command lists the candidates and restores nothing.
+    By default, the command uses the newest off-site backup, or else the newest local one. That
+    backup may already contain the mistake, so prefer --to.
+
+    Without --as, stop all tasks and LRPs that use the volume first. The replaced files are
+    retained for a week, and the command prints how to get them back. If they cannot be retained,
+    it asks for confirmation on a terminal.
 
     Examples:
-        # Restore the latest backup
+        # Restore yesterday's files next to the volume
+        diegod volume restore data --to "1 day ago" --as data-old
+        # Replace the volume's files
         diegod lrp stop db
-        diegod volume restore data --repository offsite
+        diegod volume restore data --to "2 hours ago"
         diegod lrp start db
-        # List the backups, and restore one of them
-        diegod volume backups data --repository offsite
-        diegod volume restore data --repository offsite --snapshot 4f2a9c1e
     """
-    wanted_id = offsite.checked_snapshot_id(snapshot)
-    if source and not _SOURCE.fullmatch(source):
-        raise CliError(
-            f'--from: "{source}" must have the form VOLUME or VOLUME/INDEX, such as data/1', USAGE
-        )
-    async with session.client() as client:
-        found = await find(client, name, "diegod volume restore")
-        reject_members(found.volume)
-        offsite.reject_lost(found, index)
-        volume = await _unused_volume(client, name)
-        if found.has_offsite_repository and not (repository or folder or source):
-            await offsite.restore_offsite(session, client, volume, index, wanted_id)
-            return 0
-        opened = await find_repository(client, repository, volume.domain, folder)
-        # A host directory may differ between cells: read the one that the restore will read.
-        cell_id = _cell_of(volume, index) if folder else ""
-        snapshots = await read_snapshots(session, client, name, volume.domain, opened, cell_id)
-        wanted = await _source(client, snapshots, volume, index, source)
-        chosen = _choose(session, snapshots, wanted, wanted_id)
-        volume = await _unused_volume(client, name)  # reading the repository takes a while
-        paused = await paused_backups(client, volume, index)
-        definition = volume_backups.restore(
-            volume, opened, chosen.id, index=index, only=chosen.path or ""
-        )
-        await fit_to_cells(client, definition)
-    taken = age(session.clock.wall() - chosen.taken_at_s)
-    session.say(f"restoring snapshot {chosen.short_id} of volume {chosen.name}, taken {taken} ago")
-    status = await run_task(session, definition, f"restore-{name}")
-    for schedule in paused if status == 0 else ():
-        session.say(
-            "the volume's backups are paused. To resume them: diegod task schedule resume "
-            f"{schedule}"
-        )
-    return status
-
-
-async def _source(
-    client: "Client", snapshots: Sequence[VolumeSnapshot], volume: Volume, index: int, text: str
-) -> BackupSource:
-    """Return the backup source. `text` is the value of `--from`."""
-    given = _SOURCE.fullmatch(text)
-    if given is None:
-        return BackupSource(volume.domain, volume.name, index, volume)
-    name = given["name"]
-    if given["index"]:
-        index = int(given["index"])
-    else:
-        index = volume_snapshots.source_index(snapshots, name, index)
-    return BackupSource(
-        volume.domain, name, index, await _volume_named(client, name), is_explicit=True
+    options = RestoreOptions(
+        index=index,
+        snapshot_id=checked_snapshot_id(snapshot),
+        moment=None if to is None else parse_moment("--to", to, session.clock.wall()),
+        new_name=new_name,
+        source=source,
+        secret=repository,
+        host_folder=folder,
+        accepts_loss=yes,
     )
+    ask = partial(is_agreed, yes=yes)
+    async with session.client() as client:
+        restored = await VolumeRestore(session, client, name, options, ask).run()
+    if new_name:
+        copy = f"diegod task run --rm -v {new_name}:/old -v {name}:/new -- cp -a /old/FILE /new/"
+        session.say(f"To copy a file back: {copy}")
+    if session.output not in (Output.TABLE, Output.WIDE):
+        print_row(session, backup_view(session), restored)
 
 
-def _choose(
-    session: Session, snapshots: Sequence[VolumeSnapshot], source: BackupSource, wanted_id: str
-) -> VolumeSnapshot:
-    try:
-        return volume_snapshots.choose(snapshots, source, wanted_id)
-    except NoSnapshotError as error:
-        raise CliError(f"nothing was restored: {error}", FAILED) from None
-    except AmbiguousSnapshotError as error:
-        table = text_table(session, _view(source, session.clock.wall()), error.choices)
-        raise CliError(
-            f"nothing was restored: {error}. Choose a backup with --snapshot ID",
-            REFUSED,
-            [*table.lines()],
-        ) from None
-
-
-def _view(source: BackupSource, now: float) -> RecordView[VolumeSnapshot]:
-    def generation(snapshot: VolumeSnapshot) -> str:
-        note = "current" if source.is_current(snapshot) else "earlier"
-        if snapshot.domain not in ("", source.domain):
-            note = f"domain {snapshot.domain}"
-        return f"{snapshot.generation or 'unknown'} ({note})"
-
-    def form(snapshot: VolumeSnapshot) -> dict[str, Any]:
-        return {
-            **snapshot.record,
-            "volume": snapshot.name,
-            "domain": snapshot.domain,
-            "generation": snapshot.generation,
-            "current": source.is_current(snapshot),
-            "files": snapshot.files,
-        }
-
+def backup_view(session: Session) -> RecordView[VolumeBackupSummary]:
+    now, consistency = session.clock.wall(), {True: "yes", False: "no", None: ""}
     return RecordView(
         columns=[
-            Column("SNAPSHOT", lambda s: s.short_id),
-            Column("AGE", lambda s: age(now - s.taken_at_s)),
-            Column("CONTENTS", _what),
-            Column("FILES", lambda s: "" if s.files is None else str(s.files)),
-            Column("GENERATION", generation),
-            Column("TIME", lambda s: str(s.record["time"]), wide=True),
+            Column("SNAPSHOT", lambda b: b.short_id),
+            Column("TIME", lambda b: b.moment(session)),
+            Column("AGE", lambda b: age(now - b.taken_at.timestamp())),
+            Column("LOCATION", lambda b: b.location),
+            _optional("SIZE", lambda b: "" if b.size_bytes is None else amount(b.size_bytes)),
+            _optional("CONSISTENT", lambda b: consistency[b.is_consistent]),
+            _optional("CONTENTS", lambda b: b.contents if b.repository else ""),
+            _optional("FILES", lambda b: "" if b.files is None else str(b.files)),
+            Column("GENERATION", lambda b: b.generation_text),
+            Column("CLUSTER", lambda b: b.form.get("cluster_id", ""), wide=True),
         ],
-        name=lambda s: s.short_id,
-        form=form,
-        nothing="no verified backups",
+        name=lambda b: b.short_id,
+        form=lambda b: b.form,
+        nothing="no backups",
     )
 
 
-def _what(snapshot: VolumeSnapshot) -> str:
-    return "no volume data" if snapshot.path is None else snapshot.path or "entire volume"
-
-
-def _cell_of(volume: Volume, index: int) -> str:
-    """Return the cell on which a task with this directory runs, or "" for any cell."""
-    cells = (folder.cell_id for folder in volume.folders if folder.index == index)
-    return "" if volume.shared else next(cells, volume.cell_id)
-
-
-async def _volume_named(client: "Client", name: str) -> Volume | None:
-    volumes = (status.volume for status in await client.volumes.list())
-    return next((volume for volume in volumes if volume.name == name), None)
-
-
-async def _unused_volume(client: "Client", name: str) -> Volume:
-    status = await find(client, name, "diegod volume restore")
-    await _reject_used(client, status)
-    return status.volume
-
-
-async def _reject_used(client: "Client", status: VolumeStatus) -> None:
-    users = [
-        f"is in use by task {guid}. Cancel it with: diegod task cancel {guid}"
-        for guid in status.tasks
-    ]
-    for process_guid in status.lrps:
-        reply = await client.lrps.get(process_guid)
-        if reply.instances or not reply.desired_lrp.stopped:
-            users.append(
-                f"is in use by LRP {process_guid}. Stop it with: diegod lrp stop {process_guid}"
-            )
-    if users:
-        raise CliError(f"volume {status.volume.name} {users[0]}", REFUSED)
+def _optional(
+    title: str, text: Callable[[VolumeBackupSummary], str]
+) -> Column[VolumeBackupSummary]:
+    return Column(title, text, needed_by=lambda b: bool(text(b)), only_if_needed=True)

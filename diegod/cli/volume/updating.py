@@ -9,7 +9,7 @@ from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
-from diegod.cli.volume.group import NameArgument, app, find
+from diegod.cli.volume.group import NameArgument, app
 from diegod.cli.volume.records import print_volume
 from diegod.cli.volume.replication_flags import (
     MaxLossOption,
@@ -18,6 +18,7 @@ from diegod.cli.volume.replication_flags import (
     parse_size_mb,
     report_replication,
 )
+from diegod.deploy.volumes.lookup import find
 from diegod.deploy.waiting.volume_conversion import plain_directories, wait_for_conversion
 from diegod.models.quantities import amount_mb
 from diegod.models.replication.directories import is_replicated

@@ -37,6 +37,13 @@ function backupSpans({ failure, last_success: success, is_running: isRunning }) 
   ];
 }
 
+const localSpans = (row) => row.local_backups.flatMap((each) => [
+  each.count > 0 && line({ ...ago(each.newest), text: `${each.count}, ${since(each.oldest)} to ${since(each.newest)} old` }),
+  each.count > 0 && { text: `${amount(each.size_mb)} on the disk of ${each.cell}`, look: "detail" },
+  each.problem && { text: "failed", look: "state failed" },
+  each.problem && { text: each.problem, look: "detail" },
+]);
+
 const scheduleSpans = (row) => row.schedules.flatMap((each) => [
   linkTo("schedule", each.name, each.when),
   each.paused ? { text: "paused", look: "tag odd" } : { text: `next ${until(each.next)}`, about: moment(each.next), look: "detail" },
@@ -89,6 +96,7 @@ const columns = [
   { title: "Lag", number: true, optional: true, text: (row) => row.replication?.lag ?? "" },
   { title: "Size", number: true, text: size },
   { title: "Used by", spans: (row) => userSpans(row).map(line) },
+  { title: "Local backups", optional: true, spans: localSpans },
   { title: "Last backup", spans: backupSpans },
   { title: "Backup schedule", spans: (row) => (row.schedules.length ? scheduleSpans(row) : [{ text: "none", look: "faint" }]) },
 ];
@@ -129,6 +137,7 @@ export function volumePage(name) {
     ["size", size(row)],
     ...replicationFields(row),
     ["used by", userSpans(row)],
+    ["local backups", row.local_backups.length ? localSpans(row) : "none"],
     ["last backup", backupSpans(row)],
     ["backup schedule", row.schedules.length ? scheduleSpans(row) : "none"],
     ["driver", row.driver],

@@ -1,1 +1,1 @@
-"""Reads the backups of volumes, for their restore and their recovery."""
+"""Lists the backups of volumes, and restores or recovers a volume from them."""

@@ -5,15 +5,15 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.lookup.workloads import or_none
+from diegod.deploy.volumes.listing import choose_own
+from diegod.deploy.volumes.lookup import repository_flags, scheduled_repository
 from diegod.deploy.volumes.repositories import find_repository, read_snapshots
-from diegod.models.deploy_errors import DeployError
-from diegod.models.errors import Reason
 from diegod.models.quantities import age
 from diegod.models.timestamps import seconds
-from diegod.specs import volume_recovery, volume_snapshots
-from diegod.specs.volume_backups import Repository, folder_of, name_of
-from diegod.specs.volume_snapshots import AmbiguousSnapshotError, BackupSource, NoSnapshotError
-from diegod.v1.record_pb2 import Volume, VolumeFolder
+from diegod.specs import volume_recovery
+from diegod.specs.volume_backups import Repository, name_of
+from diegod.specs.volume_snapshots import BackupSource
+from diegod.v1.record_pb2 import VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
 if TYPE_CHECKING:
@@ -26,8 +26,9 @@ RESTORE_QUESTION = "Changes after the backup will be lost. Restore it?"
 class RecoverySource:
     snapshot_id: str  # empty: the newest one, which the cell finds
     taken_at_s: float = 0.0  # 0: unknown
-    repository: Repository | None = None  # None: the cluster's off-site repository
+    repository: Repository | None = None  # None: an automatic backup
     inconsistency: str = ""
+    cell_id: str = ""  # of a local backup
 
 
 @dataclass(frozen=True)
@@ -46,15 +47,18 @@ class SourceFinder:
         backup, status = folder.backup, self.status
         if self.secret or self.host_folder:
             return await self._in_repository(folder, self.secret, self.host_folder)
-        own = await _scheduled_repository(self.client, status.volume, folder.index)
+        if self.wanted_id and status.volume.local_backups:  # only a user chooses a local one
+            name, index = status.volume.name, folder.index
+            local = await self.client.volumes.all_backups(name, index=index, only_local=True)
+            for each in (x for x in local.backups if x.id.startswith(self.wanted_id)):
+                why = "" if each.consistent else "its files were changing"
+                return RecoverySource(each.id, seconds(each.taken_at), None, why, each.cell_id)
+        own = await scheduled_repository(self.client, status.volume, folder.index)
         if own is not None and not volume_recovery.has_offsite_backup(status, folder):
             return await self._in_repository(folder, *own)
         if own is not None:
-            flags = f"--repository {own[0]}" + (f" --folder {own[1]}" if own[1] else "")
-            self.caller.note(
-                f"to use the backups of the volume's own schedule, add {flags} to diegod volume "
-                "recover"
-            )
+            flags = f"{repository_flags(*own)} to diegod volume recover"
+            self.caller.note(f"to use the backups of the volume's own schedule, add {flags}")
         is_newest = backup.snapshot_id and self.wanted_id.startswith(backup.snapshot_id)
         if self.wanted_id and status.has_offsite_repository and not is_newest:
             return RecoverySource(self.wanted_id)
@@ -68,6 +72,7 @@ class SourceFinder:
         which = f"Backup {self.wanted_id}" if self.wanted_id else "Its newest backup"
         old = f"is {age(caller.clock.wall() - source.taken_at_s)} old"
         where = f"repository {repository.secret}" if repository else "off-site repository"
+        where = f"disk of {source.cell_id}" if source.cell_id else where
         caller.note(
             f"volume {name_of(self.status.volume.name, folder.index)} was on {folder.cell_id}. "
             f"{which} {old if source.taken_at_s else 'has an unknown age'} ({where})"
@@ -87,14 +92,11 @@ class SourceFinder:
             chosen = volume_recovery.newest_snapshot(snapshots, volume, folder, secret)
             return RecoverySource(chosen.id, chosen.taken_at_s, repository)
         source = BackupSource(volume.domain, volume.name, folder.index, volume)
-        try:
-            chosen = volume_snapshots.choose(snapshots, source, self.wanted_id)
-        except (NoSnapshotError, AmbiguousSnapshotError) as error:
-            raise DeployError(Reason.FAILED, f"nothing was restored: {error}") from None
-        if chosen.path:
-            why = f"has only {chosen.path} in that snapshot"
+        backup = choose_own(self.caller, snapshots, source, repository, self.wanted_id)
+        if backup.path:
+            why = f"has only {backup.path} in that snapshot"
             raise volume_recovery.no_backup(volume, folder, why)
-        return RecoverySource(chosen.id, chosen.taken_at_s, repository)
+        return RecoverySource(backup.id, backup.taken_at.timestamp(), repository)
 
 
 async def is_being_restored(client: "Client", folder: VolumeFolder) -> bool:
@@ -103,14 +105,3 @@ async def is_being_restored(client: "Client", folder: VolumeFolder) -> bool:
         return False
     guid = folder.refill.task_guid
     return not guid or await or_none(client.tasks.get(guid)) is not None
-
-
-async def _scheduled_repository(
-    client: "Client", volume: Volume, index: int
-) -> tuple[str, str] | None:
-    for schedule in await client.schedules.list(domain=volume.domain):
-        if folder_of(schedule.task.needs) == (volume.name, index):
-            task = (await client.schedules.get(schedule.name)).definition.task
-            if found := volume_recovery.repository_of(task):
-                return found
-    return None

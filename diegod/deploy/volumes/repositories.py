@@ -1,4 +1,4 @@
-"""Lists the snapshots of a restic repository, with a task that the cluster runs."""
+"""Reads a volume's own restic repository, with tasks that the cluster runs."""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -40,32 +40,41 @@ async def read_snapshots(
 ) -> Sequence[VolumeSnapshot]:
     """Return all snapshots, oldest first. Read them on `cell_id`, or on any cell if empty."""
     definition = volume_backups.listing(name, domain, repository)
-    definition.task_guid = unique_guid(f"backups-{name}")
+    definition.task_guid = guid = unique_guid(f"backups-{name}")
     if cell_id:
         definition.placement.cell_id = cell_id
     await fit_to_cells(client, definition)
     await client.tasks.desire(definition, cause="diegod volume backups")
+    try:
+        return volume_snapshots.parse(await task_output(caller, client, guid, is_listing=True))
+    except ValueError as error:
+        raise DeployError(Reason.FAILED, f"cannot read the repository: {error}") from None
+
+
+async def task_output(
+    caller: Caller, client: "Client", guid: str, *, is_listing: bool = False
+) -> bytes:
+    """Wait for a restic task, and return its standard output. A listing's task is deleted."""
     task, reported = Task(), False
-    async for task in client.tasks.follow(definition.task_guid):
+    async for task in client.tasks.follow(guid):
         if task.state == Task.PENDING and task.placement_error and not reported:
             reported = True
-            caller.note(f"task {task.task_guid} is waiting: {task.placement_error}")
+            caller.note(f"task {guid} is waiting: {task.placement_error}")
     output = {LogChunk.STDOUT: b"", LogChunk.STDERR: b""}
     if task.cell_id:
         async for chunk in client.logs(task):
             output[chunk.stream] += chunk.data
-    await client.tasks.delete(task.task_guid, cause="diegod volume backups")
+    if is_listing:
+        await client.tasks.delete(guid, cause="diegod volume backups")
     errors = output[LogChunk.STDERR].decode(errors="replace").strip().splitlines()
     errors = [one_line(line) for line in errors]
     if task.failed:
+        what = "cannot read the repository" if is_listing else "the restore failed"
         why = errors[-1] if errors else one_line(failure_line(task))
-        raise DeployError(Reason.FAILED, f"cannot read the repository: {why}", errors[:-1])
+        raise DeployError(Reason.FAILED, f"{what}: {why}", errors[:-1])
     for line in errors:
         caller.note(f"restic: {line}")
-    try:
-        return volume_snapshots.parse(output[LogChunk.STDOUT])
-    except ValueError as error:
-        raise DeployError(Reason.FAILED, f"cannot read the repository: {error}") from None
+    return output[LogChunk.STDOUT]
 
 
 async def fit_to_cells(client: "Client", definition: TaskDefinition) -> None:
