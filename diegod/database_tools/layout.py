@@ -56,6 +56,8 @@ SAVED_WAL = f"{VOLUME}/saved-wal"
 REPOSITORY_KEY = "repository"
 REPOSITORY_DIRECTORY_KEY = "repository.directory"
 REPOSITORY_CIPHER_KEY = "repository.cipher"
+#: Replaces `REPOSITORY_KEY` in a drill. The server restores from it once, and never writes to it.
+DRILL_REPOSITORY_KEY = "repository.original"
 #: The secret has this key until `db restore` has filled the volume.
 RESTORING_KEY = "restoring"
 #: The mount point of the source's volume in a restore.

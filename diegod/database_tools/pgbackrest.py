@@ -5,7 +5,9 @@ As a program, it checks that the repository can be written and read.
 
 import json
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from pathlib import Path
 from typing import Any, TypeVar, TypeVarTuple
 
@@ -61,6 +63,7 @@ repo1-retention-history=0
 pg1-socket-path={RUNTIME}
 pg1-user=postgres
 """
+_repository_key = ContextVar("repository_key", default=layout.REPOSITORY_KEY)
 _Result = TypeVar("_Result")
 _Arguments = TypeVarTuple("_Arguments")
 
@@ -79,7 +82,23 @@ def is_replicated() -> bool:
 
 
 def _own_settings() -> Any:
-    return json.loads(_secret(layout.REPOSITORY_KEY) or "{}")
+    return json.loads(_secret(_repository_key.get()) or "{}")
+
+
+def is_drill() -> bool:
+    return bool(_secret(layout.DRILL_REPOSITORY_KEY)) and not own_address()
+
+
+@contextmanager
+def original_repository() -> Iterator[None]:
+    """Use the repository of a drill's original database. The block must only read it."""
+    token = _repository_key.set(layout.DRILL_REPOSITORY_KEY)
+    try:
+        configure(layout.PGDATA)
+        yield
+    finally:
+        _repository_key.reset(token)
+        configure(layout.PGDATA)
 
 
 def own_address() -> str:

@@ -41,6 +41,8 @@ from diegod.database_tools.sql import query
 
 STOP_SIGNAL: int = signal.SIGINT
 PID_FILE = Path(PGDATA, "postmaster.pid")
+#: From then on, the data of a drill differs from the archive of its original.
+_DRILL_MARKER = f"{VOLUME}/drill-started"
 measure_activity, repair = postgres_activity.measure, disk_reserve.release
 
 
@@ -68,6 +70,10 @@ def leave_members() -> None:
 
 def prepare_files() -> None:
     pgbackrest.configure(PGDATA)
+    if pgbackrest.is_drill() and not Path(_DRILL_MARKER).exists():
+        with pgbackrest.original_repository():
+            roll_forward()
+        system.write_file(_DRILL_MARKER, "")
     roll_forward()
     wal_queue.update_limit()
     if not Path(PGDATA).exists():

@@ -7,7 +7,7 @@ import pytest
 
 from tests.cluster.waiting import until
 from tests.packages.members import wait_for_output
-from tests.packages.pages import steps
+from tests.packages.pages import follow, steps
 from tests.packages.services import app_sources
 from tests.packages.services.sftp_accounts import add_sftp_account
 from tests.packages.test_rebuild import PAGE, start_sftp_server, status
@@ -42,6 +42,21 @@ def deploy(site, m1):
         m1.run(f"diegod {command}", timeout_s=900)
 
 
+def check_drill(site, recovery):
+    """The copy has the newest rows, and changes no file of the living cluster's repositories."""
+    d1, vault = site.boot("d1", 21), site.hosts["vault"]
+    d1.run("cat > prod.recovery", input=recovery)
+    listing = "find /srv/backups /srv/archive -type f -path '/srv/backups/*' -o -name '00000002*'"
+    before = vault.run(listing).stdout
+    follow(site, "docs/reference/backups.md", "### Drills")
+    assert until("the copy serves", lambda: visit(d1), 600) == "3 visits"
+    d1.run("diegod backup now; diegod lrp restart own", timeout_s=600)
+    d1.run("diegod db restore own --as copy", timeout_s=600)
+    assert until("the copy serves again", lambda: visit(d1), 60) == "4 visits"
+    assert vault.run(listing).stdout == before
+    site.wipe("d1")
+
+
 def test_an_app_and_its_databases_are_restored_without_a_registry_or_mirror(site, tmp_path):
     m1 = site.boot("m1", 1)
     with ExitStack() as stack:
@@ -57,6 +72,7 @@ def test_an_app_and_its_databases_are_restored_without_a_registry_or_mirror(site
     saved = m1.run("cat prod.recovery").stdout
     assert visit(m1) == "2 visits"
     time.sleep(60)  # the documented limit for a database with its own repository
+    check_drill(site, saved)
 
     site.wipe("m1")
     n1 = site.boot("n1", 11)

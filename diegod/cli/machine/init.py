@@ -51,6 +51,14 @@ class RestoreFlags:
             help="Directory of the CA, if the restored cluster did not store the CA key.",
         ),
     ] = None
+    drill: Annotated[
+        bool,
+        typer.Option(
+            "--drill",
+            help="Restore a copy while the cluster still runs. The copy writes to no repository, "
+            "and has no schedules, Git polling or alerts.",
+        ),
+    ] = False
 
 
 @verb(app, "init")
@@ -107,8 +115,8 @@ async def init(
     from diegod.process.statuses import StartError
 
     if flags.restore is None:
-        if flags.backup or flags.key_file or flags.ca_dir:
-            raise CliError("--backup, --key-file and --ca-dir need --restore FILE", USAGE)
+        if flags.backup or flags.key_file or flags.ca_dir or flags.drill:
+            raise CliError("--backup, --key-file, --ca-dir and --drill need --restore FILE", USAGE)
         if not name:
             raise CliError("specify the cluster's NAME, or --restore FILE", USAGE)
         check_cluster(name)
@@ -132,7 +140,9 @@ async def init(
             from diegod.cli.machine.init_restore import RestoreChoice, restore
 
             keys = flags.key_file or []
-            choice = RestoreChoice(flags.restore, name, flags.backup, keys, flags.ca_dir)
+            choice = RestoreChoice(
+                flags.restore, name, flags.backup, keys, flags.ca_dir, flags.drill
+            )
             await restore(session, machine, choice, wait_s, may_route=not role)
             return
     except StartError as error:

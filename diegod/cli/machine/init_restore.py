@@ -1,7 +1,7 @@
 """`diegod init --restore`: selects the backup, rebuilds the cluster and reports the result."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -11,6 +11,7 @@ from diegod.cli.record.recovery_files import read_recovery
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.models.backups.destinations import cluster_repository, without_password
+from diegod.models.backups.policy import DRILL
 from diegod.models.quantities import age
 from diegod.restic.errors import ResticError, ResticFault
 from diegod.restic.runner import Restic
@@ -32,6 +33,7 @@ class RestoreChoice:
     backup_id: str
     key_files: Sequence[Path]
     ca_directory: Path | None
+    is_drill: bool
 
 
 async def restore(
@@ -48,6 +50,8 @@ async def restore(
         restored = await rebuild.install(load, choice.ca_directory, may_route=may_route)
         for line in _report(restored, session.clock.wall()):
             session.say(line)
+        if choice.is_drill:
+            session.say(DRILL)
     await join.start(session, machine.config, rebuild.settings(), wait_s)
     rebuild.finish()
 
@@ -73,7 +77,8 @@ def _of_repository(session: Session, choice: RestoreChoice) -> "SourceLoader":
             hint = "If its address or credentials have changed, use diegod backup relocate"
             raise BackupRefused(f"cannot open the repository: {error}. {hint}") from None
         backup = inventory.select(choice.backup_id)
-        return await download_source(restic, recovery, backup, directory, inventory.last_epoch)
+        source = await download_source(restic, recovery, backup, directory, inventory.last_epoch)
+        return replace(source, is_drill=choice.is_drill)
 
     return load
 
@@ -95,7 +100,8 @@ def _of_snapshot(choice: RestoreChoice) -> "SourceLoader":
             options = " ".join(f"--key-file {name}.key" for name in missing)
             raise CliError(f"{choice.file} is encrypted. Add {options}", USAGE)
         key_files = {name: str(given[name].absolute()) for name in names}
-        return RebuildSource(choice.file, key_files, names[-1] if names else "")
+        active_key = names[-1] if names else ""
+        return RebuildSource(choice.file, key_files, active_key, is_drill=choice.is_drill)
 
     return load
 

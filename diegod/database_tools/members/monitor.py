@@ -220,6 +220,8 @@ def _share_takeover() -> None:
 
     A later primary can have the same timeline as the copy, and would not detect it.
     """
+    if not pgbackrest.own_address():  # as in a drill
+        return
     is_shared = etcd.read(_TAKEOVER_KEY) == pgbackrest.own_address()
     if is_shared and not takeover.was_detected():
         takeover.record()

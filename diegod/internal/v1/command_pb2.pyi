@@ -682,10 +682,13 @@ class StoredBackups(_message.Message):
     STATE_FIELD_NUMBER: _builtins.int
     REPOSITORIES_FIELD_NUMBER: _builtins.int
     SET_UP_AT_NS_FIELD_NUMBER: _builtins.int
+    IS_DRILL_FIELD_NUMBER: _builtins.int
     is_scheduled: _builtins.bool
     """False after `backup off`. Existing backups can still be restored"""
     set_up_at_ns: _builtins.int
     """From format 5: the last `backup setup`"""
+    is_drill: _builtins.bool
+    """`init --restore --drill` created this cluster, and another one owns the destination"""
     @_builtins.property
     def destination(self) -> _backup_pb2.BackupDestination: ...
     @_builtins.property
@@ -712,10 +715,11 @@ class StoredBackups(_message.Message):
         state: _backup_pb2.BackupState | None = ...,
         repositories: _abc.Iterable[_backup_pb2.RepositoryState] | None = ...,
         set_up_at_ns: _builtins.int = ...,
+        is_drill: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["destination", b"destination", "state", b"state"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["destination", b"destination", "is_scheduled", b"is_scheduled", "keys", b"keys", "repositories", b"repositories", "saved_fingerprints", b"saved_fingerprints", "set_up_at_ns", b"set_up_at_ns", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["destination", b"destination", "is_drill", b"is_drill", "is_scheduled", b"is_scheduled", "keys", b"keys", "repositories", b"repositories", "saved_fingerprints", b"saved_fingerprints", "set_up_at_ns", b"set_up_at_ns", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

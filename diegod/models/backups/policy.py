@@ -4,6 +4,10 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
 EVERY_H, KEEP, KEEP_WEEKLY = "backup.every_h", "backup.keep", "backup.keep_weekly"
+DRILL = (
+    "this cluster is a drill: off-site backups, task schedules, Git polling and alerts are off, "
+    "and databases only read their own repositories"
+)
 _WEEK_S = 7 * 86_400
 
 

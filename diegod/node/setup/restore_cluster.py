@@ -17,6 +17,7 @@ from diegod.config.load import load_settings
 from diegod.config.schema import BbsSettings, Settings
 from diegod.models.network.host_port import join_host_port
 from diegod.node.setup.machine_files import Machine, settings_text
+from diegod.node.setup.old_cluster import require_lost
 from diegod.node.setup.restored_certificates import add_context, issuer_for, machine_certificates
 from diegod.process import directory_lock
 from diegod.process.statuses import FAILED, WRONG_USAGE, StartError
@@ -93,6 +94,8 @@ class ClusterRestore:
         if may_route and any("router" in each.roles for each in rebuilt.lost_machines):
             machine = replace(machine, roles=(*machine.roles, "router"))
         issuer = issuer_for(rebuilt, ca_directory, self._clock.wall())
+        if not source.is_drill:
+            await require_lost(rebuilt.old_addresses, issuer)
         keys = {name: machine.key_file(name) for name in source.key_files}
         files = machine_certificates(machine, issuer, with_router=rebuilt.contents.uses_acme)
         files |= {keys[name]: Path(path).read_bytes() for name, path in source.key_files.items()}

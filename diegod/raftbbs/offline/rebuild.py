@@ -10,6 +10,8 @@ from typing import Any
 
 from diegod.internal.v1.command_pb2 import StoredAuthority, StoredBackups, StoredSecret
 from diegod.models.backups.recovery_file import fingerprints_of
+from diegod.models.network.host_port import join_host_port, split_host_port
+from diegod.models.settings.keys import PUBLIC_ADDRESS
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.process.encryption_keys import KeyFiles, keyring_from
 from diegod.raftbbs.backup import file
@@ -17,12 +19,15 @@ from diegod.raftbbs.backup.check_store import check_in_subprocess
 from diegod.raftbbs.backup.file import BackupRefused, Manifest
 from diegod.raftbbs.backup.new_epoch import NewEpoch, begin_epoch, sole_voter
 from diegod.raftbbs.core.cluster.backups import stored_backups
+from diegod.raftbbs.core.resources.settings import named_values
 from diegod.raftbbs.core.stored_text import RESTORED
+from diegod.raftbbs.offline.drill import make_drill
 from diegod.raftbbs.offline.lost_machines import LostMachine, remove_machines
 from diegod.raftbbs.store import identity
 from diegod.raftbbs.store.copies import open_copy
 from diegod.raftbbs.store.counters import write_counters
-from diegod.raftbbs.store.identity import Voter
+from diegod.raftbbs.store.identity import StoreIdentity, Voter
+from diegod.raftbbs.store.members import effective
 from diegod.raftbbs.store.state import HISTORY_CHANGES, StateView, StateWriter
 from diegod.raftbbs.store.tables import Tables
 from diegod.v1.backup_pb2 import BackupState, RecoveryData
@@ -51,6 +56,7 @@ class RebuildSource:
     last_epoch: int = 0  # the highest epoch that the cluster is known to have used
     recovery: RecoveryData | None = None
     backup_id: str = ""
+    is_drill: bool = False
 
 
 @dataclass(frozen=True)
@@ -71,6 +77,7 @@ class RebuiltStore:
     epoch: NewEpoch
     lost_machines: Sequence[LostMachine]
     contents: StoreContents
+    old_addresses: Sequence[str]  # the API addresses of the former members
 
 
 def rebuild_store(
@@ -87,16 +94,28 @@ def rebuild_store(
         with copy.begin_write() as transaction:
             state = StateWriter(tables, transaction, HISTORY_CHANGES)
             members = [each.id for each in before.voters]
+            old_addresses = _member_addresses(state, before)
             lost = remove_machines(state, members, f"bbs/{member.id}", now_ns - _REVOKED_AGO_NS)
             if source.recovery is not None:
                 record = _backups_record(state, source.recovery, source.backup_id, manifest)
                 state.write_records([record], state.now.revision)
+            if source.is_drill:
+                make_drill(state, f"bbs/{member.id}")
             write_counters(tables, transaction, state.now)
             contents = _contents(state)
         after = sole_voter(before, member, ids.new_id(), number, cluster_id=ids.new_id())
         epoch = begin_epoch(copy, after, RESTORED, now_ns, finish_log=False, machines_lost=True)
     _require_intact(directory, None, source.key_files)
-    return RebuiltStore(manifest, epoch, lost, contents)
+    return RebuiltStore(manifest, epoch, lost, contents, old_addresses)
+
+
+def _member_addresses(state: StateView, store: StoreIdentity) -> list[str]:
+    """Include the public addresses, because the new machine can be outside the old network."""
+    public, found = named_values(state, PUBLIC_ADDRESS), set[str]()
+    for each in effective(store, state.members()).members:
+        host, port = split_host_port(each.address)
+        found |= {each.address, join_host_port(public.get(each.member_id, host), port)}
+    return sorted(found)
 
 
 def _backups_record(

@@ -6,6 +6,7 @@ from typing import Any
 
 import structlog
 
+from diegod.models.backups.policy import DRILL
 from diegod.models.backups.schedule import is_due
 from diegod.models.errors import DomainError
 from diegod.raftbbs.core.cluster.backups import backup_policy
@@ -64,6 +65,8 @@ class BackupScheduler:
             found.append(backup_alarm("image restore", what))
         if self._access.lock_notice:
             found.append(backup_alarm("repository lock", self._access.lock_notice))
+        if stored.is_drill and member.leadership.leads:
+            found.append(backup_alarm("drill", DRILL))
         if stored.is_scheduled:
             found += recovery_file_alarms(stored, self._access.own_keys())
             if member.leadership.leads:

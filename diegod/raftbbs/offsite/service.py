@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from diegod.config.schema import BbsSettings
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.backups.destination_rules import destination_problems
+from diegod.models.backups.policy import DRILL
 from diegod.models.backups.recovery_file import fingerprints_of
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.raftbbs.api.member_handle import ADDITIONAL_WRITE, MemberHandle, invalid
@@ -72,6 +73,7 @@ class OffsiteBackupService:
         if problems := [*destination_problems(destination)]:
             raise invalid(problems)
         await self._require_leader()
+        self._reject_drill()
         async with self._setting_up:
             if not self._access.stored().destination.password:
                 await store(api.BackupDestination(password=new_key().hex()), ADDITIONAL_WRITE)
@@ -99,12 +101,15 @@ class OffsiteBackupService:
         await self._require_leader()
         with self._handle.state() as state:
             has_local = state.cluster_format() >= FORMAT_8  # For 0.6 only
-        if has_local and not self._access.stored().destination.address:
+        stored = self._access.stored()
+        if has_local and (stored.is_drill or not stored.destination.address):
             async for name, problem in back_up_all(self._handle, self._dialer, only_local=True):
                 yield _of_volume(name, problem, "backed up to its cell's own disk")
-            yield BackupProgress(text=_ONLY_LOCAL, severity=BackupProgress.WARNING)
+            text = DRILL if stored.is_drill else _ONLY_LOCAL
+            yield BackupProgress(text=text, severity=BackupProgress.WARNING)
             return
         await self._require_set_up()
+        self._reject_drill()
         await self._handle.write(caller, request, c.Command(run_backup=c.RunBackup()))
         async for name, problem in back_up_all(self._handle, self._dialer):
             yield _of_volume(name, problem, "backed up")
@@ -150,6 +155,7 @@ class OffsiteBackupService:
         if not request.backup_ids or not all(request.backup_ids):
             raise invalid([Problem("backup_ids", "is required")])
         await self._require_set_up()
+        self._reject_drill()
         await self._handle.write(caller, request, c.Command(remove_backups=c.RemoveBackups()))
         with _rejecting():
             await self._jobs.remove(request.backup_ids)
@@ -173,6 +179,11 @@ class OffsiteBackupService:
         command = c.Command(confirm_recovery_file=c.ConfirmRecoveryFile(fingerprints=saved))
         await self._handle.write(caller, request, command)
         return api.ConfirmRecoveryReply()
+
+    def _reject_drill(self) -> None:
+        if self._access.stored().is_drill:
+            why = "a drill cannot change off-site backups. Run the command on the original cluster"
+            raise DomainError(Reason.INVALID_STATE_TRANSITION, why)
 
     async def _require_leader(self) -> None:
         if not self._handle.member.leadership.leads:

@@ -18,7 +18,7 @@ from diegod.specs.databases.engine import ManagedEngine
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 
 #: Raise it with each change of the tools, or `db update` does not install that change.
-TOOLS_VERSION = 6
+TOOLS_VERSION = 7
 _PLUGIN_FILE, _PLUGIN_HEADER = f"{TOOLS}/{PLUGIN_MODULE}.py", "# engine tools, version "
 
 

@@ -15,6 +15,7 @@ from tests.cluster.joined import Site
 from tests.cluster.machines import machines
 from tests.cluster.terminal import new_terminal
 from tests.cluster.waiting import until
+from tests.packages.test_rebuild import SCHEDULE
 
 pytestmark = [
     pytest.mark.long,
@@ -123,3 +124,61 @@ def test_a_cluster_is_rebuilt_from_its_backup_after_a_key_change(site, tmp_path)
         pack.write_bytes(bytes(pack.stat().st_size))
     assert backup(site, "verify").status == 1
     assert "diegod backup verify failed" in site.run(2, "status").out
+
+
+@pytest.mark.timeout(300)
+def test_only_a_drill_starts_beside_the_living_cluster(site, tmp_path):
+    def files():
+        return {each: each.stat().st_mtime for each in repository.rglob("*") if each.is_file()}
+
+    repository, file, spec = tmp_path / "repository", tmp_path / "recovery", tmp_path / "job.yaml"
+    repository.mkdir()
+    spec.write_text(SCHEDULE)
+    init(site, 1, "prod").succeeded()
+    start(site, 1)
+    site.run(1, "apply", str(spec)).succeeded()
+    site.run(1, "config", "set", "alerts.to", "json://127.0.0.1:9").succeeded()
+    backup(site, "setup", repository, "--recovery-file", file).succeeded()
+    before = files()
+
+    refused = init(site, 2, "--restore", str(file))
+    assert (refused.status, "with the leader m1" in refused.err) == (1, True), refused.err
+    assert not site.config(2).exists()
+    init(site, 2, "--restore", str(file), "--drill").succeeded()
+    start(site, 2)
+    assert "is a drill" in site.run(2, "status").out
+    assert "alerts.to" not in site.run(2, "config", "get").succeeded().out
+    shown = site.run(2, "task", "schedule", "show", "yearly", "-o", "json").succeeded()
+    assert '"paused":true' in shown.out.replace(" ", "")
+    for words in (("setup", str(repository)), ("rm", "0000", "-y")):
+        assert "a drill cannot" in site.run(2, "backup", *words).err
+    for verb in ("now", "verify"):
+        site.run(2, "backup", verb).succeeded()
+    assert files() == before
+
+
+@pytest.mark.timeout(300)
+def test_neither_a_lone_survivor_nor_another_cluster_prevents_a_rebuild(site, tmp_path):
+    def rebuild():
+        shutil.rmtree(site.config(2).parent.parent)
+        init(site, 2, "--restore", str(snapshot), "--key-file", str(key)).succeeded()
+
+    snapshot, key = tmp_path / "prod.backup", tmp_path / "first.key"
+    init(site, 1, "prod").succeeded()
+    start(site, 1)
+    shutil.copy(site.config(1).parent / "keys/first.key", key)
+    token = site.run(1, "token", "create", "--role", "bbs").succeeded().out
+    join = ("join", f"{site.machines[0].address}:8889", "--token-file", "-", *site.options(2))
+    site.run(2, *join, given=token.encode()).succeeded()
+    site.start(2)
+    until("m2 votes", lambda: "follower" in site.run(1, "bbs", "status").out, 90)
+    site.run(1, "bbs", "snapshot", "save", str(snapshot)).succeeded()
+    site.lose(2)
+    until("m1 is alone", lambda: "none, term" in site.run(1, "bbs", "status").out, 60)
+    rebuild()
+
+    site.lose(1)
+    shutil.rmtree(site.config(1).parent.parent)
+    init(site, 1, "other").succeeded()
+    start(site, 1)
+    rebuild()

@@ -18,6 +18,7 @@ from diegod.raftbbs.controllers.git.alarms import git_alarms
 from diegod.raftbbs.controllers.git.polling import GitPolling
 from diegod.raftbbs.controllers.git.posting import StatusPosting
 from diegod.raftbbs.controllers.git.preview_removal import remove_owned
+from diegod.raftbbs.core.cluster.backups import stored_backups
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role
@@ -78,7 +79,8 @@ class GitFollower:
         found: list[GitConnection] = []
         if self._handle.member.leadership.leads:
             async with self._handle.snapshot() as state:
-                found = [each async for each in unhurried(state.scan(GitConnection))]
+                if not stored_backups(state).is_drill:  # it must neither deploy nor post a status
+                    found = [each async for each in unhurried(state.scan(GitConnection))]
         self._watched = {
             (x.domain, x.app) for each in found if each.preview_branches for x in all_branches(each)
         }

@@ -78,7 +78,8 @@ def store_repository(work: DatabaseWork) -> Steps[None]:
     if is_first:
         note_new_key(work)
     values = repository_values(work, work.database.parts.secret.keys)
-    yield from set_keys(work, values, () if values else [layout.REPOSITORY_KEY])
+    removed = () if values else (layout.REPOSITORY_KEY, layout.DRILL_REPOSITORY_KEY)
+    yield from set_keys(work, values, removed)
     work.stored.secret_version = work.database.parts.secret.version
 
 

@@ -1,14 +1,17 @@
 """The leader's controller on a real member. The test replies for the poller."""
 
+import asyncio
 import json
 from types import SimpleNamespace
 
 import pytest
 
+from diegod.internal.v1.command_pb2 import StoredBackups
 from diegod.models import limits
 from diegod.models.definitions.features import GIT_VERSION_TAG
 from diegod.models.errors import Reason
 from diegod.models.git import branches
+from diegod.raftbbs.controllers.git import follower
 from diegod.raftbbs.controllers.git.alarms import git_alarms
 from diegod.raftbbs.controllers.git.posting import StatusPosting
 from diegod.v1.git_pb2 import GitPoll, GitPolls, GitPost
@@ -52,6 +55,16 @@ async def test_an_old_runner_gets_no_job_until_it_is_rebuilt(shop):
     await build_runner("0.6.0.dev0")
     await shop.advance()
     assert branches.running_deployment(shop.connection.branch)
+
+
+@pytest.mark.parametrize("is_drill", [False, True])
+async def test_a_drill_does_not_poll(shop, monkeypatch, is_drill):
+    monkeypatch.setattr(follower, "stored_backups", lambda state: StoredBackups(is_drill=is_drill))
+    received = reply_with(shop)
+    following = asyncio.create_task(shop.follower.keep_following(shop.api))
+    await asyncio.sleep(0.2)
+    following.cancel()
+    assert bool(received) != is_drill
 
 
 async def test_only_previews_wait_if_too_many_branches_match(shop):
