@@ -163,7 +163,7 @@ def test_a_cluster_stays_healthy_for_a_year_without_growing_tables(site):
     wait_until_healthy(m1, voters=1)
     assert "alarm" not in m1.run("diegod status").stdout
     assert len(m1.run("diegod backup ls -o name").stdout.split()) == 3
-    assert len(m1.run("diegod volume backups data -o name").stdout.split()) == 3
+    assert m1.run("diegod volume backups data").stdout.count("off-site") == 3
     m1.run("diegod backup verify")
     use = "DIEGOD_CREDENTIALS=$(cat) diegod lrp ls"
     assert "db" in m2.run(use, input=credentials[-1]).stdout

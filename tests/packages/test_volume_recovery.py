@@ -145,7 +145,7 @@ def test_all_volumes_are_refilled_after_a_total_loss(site):
         "diegod backup now; diegod backup verify"
     )
     m1.run("diegod exec shop/0 -- rm /d/rows; diegod lrp stop shop")
-    assert "is unchanged" in output(m1, "diegod volume restore carts --snapshot 00000000", 1)
+    assert "no backup 0000" in output(m1, "diegod volume restore carts --snapshot 00000000", 1)
     m1.run("diegod volume restore carts; diegod lrp start shop")
     assert rows(m1, "shop/0") == "shop/0"
     assert "(current)" in output(m1, "diegod volume backups data --index 1")
