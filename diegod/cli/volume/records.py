@@ -75,6 +75,8 @@ def _offsite_fields(folder: VolumeFolder, now: float) -> Iterator[tuple[str, str
     backup = folder.backup
     if folder.HasField("refill"):
         yield "refill", f"the directory {refill_state(folder)}"
+    if folder.restore_problem:
+        yield "last restore", f"failed, and changed nothing: {folder.restore_problem}"
     if backup.snapshot_id:
         quality = f"crash-consistent, with a pause of {backup.pause_ms} ms"
         if backup.inconsistency:

@@ -15,6 +15,7 @@ from diegod.cli.volume.group import IndexOption, NameArgument, app
 from diegod.cli.volume.repository import FolderOption, SecretOption
 from diegod.deploy.volumes.listing import VolumeBackupSummary, checked_snapshot_id, list_backups
 from diegod.deploy.volumes.restoring import RestoreOptions, VolumeRestore
+from diegod.models.databases.names import PREFIX
 from diegod.models.quantities import age, amount
 from diegod.views.tables import Column, RecordView
 
@@ -48,7 +49,9 @@ async def backups(
         and all(each.cell_id for each in rows)
         and session.output in (Output.TABLE, Output.WIDE)
     ):
-        session.say("none of these backups survives the loss of its machine. See diegod backup -h")
+        session.say(
+            "these backups are lost with their disk. For off-site ones: diegod backup setup"
+        )
 
 
 @verb(app, "restore")
@@ -115,7 +118,7 @@ async def restore(
     ask = partial(is_agreed, yes=yes)
     async with session.client() as client:
         restored = await VolumeRestore(session, client, name, options, ask).run()
-    if new_name:
+    if new_name and not (index or name.startswith(PREFIX)):  # a database needs all of its files
         copy = f"diegod task run --rm -v {new_name}:/old -v {name}:/new -- cp -a /old/FILE /new/"
         session.say(f"To copy a file back: {copy}")
     if session.output not in (Output.TABLE, Output.WIDE):

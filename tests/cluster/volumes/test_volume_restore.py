@@ -51,7 +51,7 @@ def test_a_deleted_upload_returns_while_the_app_runs(dev):
     run(dev, "volume", "backup", "uploads")
 
     listed = run(dev, "volume", "backups", "uploads")
-    assert ("disk of cell-1" in listed.out, "survives" in listed.err) == (True, True)
+    assert ("disk of cell-1" in listed.out, "lost with" in listed.err) == (True, True)
     moment = listed.out.splitlines()[-2].split()[1]
     in_use = dev.run("volume", "restore", "uploads", "--to", moment)
     assert (in_use.status, "--as NEW" in in_use.err) == (4, True)

@@ -99,3 +99,14 @@ def test_an_instance_is_restored_from_the_same_instance_of_another_volume():
 def test_output_that_is_not_a_snapshot_list_is_rejected(output):
     with pytest.raises(ValueError, match=r"."):
         parse(output)
+
+
+def test_a_time_selects_an_earlier_backup_and_its_own_time_is_never_ambiguous():
+    found = snapshots(
+        (11, "shop/data@new"), (12, "shop/data@new"), (13, "shop/data@new", "/volume/dump")
+    )
+    first, second, partial = (int(each.taken_at_s) for each in found)
+    chosen = [choose(found, DATA, moment_s=at).id for at in (first, second - 1, second, partial)]
+    assert chosen == ["11", "11", "12", "13"]
+    with pytest.raises(NoSnapshotError):
+        choose(found, DATA, moment_s=first - 1)

@@ -37,7 +37,7 @@ def checked(
         work.stored.step = recovery.report_result.__name__
     elif not (has_members or old.kind):
         why = f"database {work.name} is not lost: its data is on {found.parts.cell_id or 'no cell'}"
-        fix = f"To replace it with a backup: diegod volume restore {found.volume_name}"
+        fix = "To restore an earlier moment, use diegod db restore"
         raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. {fix}")
     work.stored.lost_cell_ids[:] = cell_ids
     return started(work, command)
