@@ -28,7 +28,7 @@ _DISK_MB = 22_500
 _CHANGES = 20
 _CHANGES_PER_DATABASE_UPDATE = 5
 _DATA_FILES = 20
-_WRITE = "for n in $(seq {} {}); do head -c 100M /dev/urandom >/data/$n || exit; done; sync"
+_WRITE = "for n in $(seq {} {}); do head -c 104857600 /dev/urandom >/data/$n || exit; done; sync"
 
 
 def main(disk_mb: int) -> bool:
@@ -51,13 +51,15 @@ def _measure(cluster: PushCluster, disk: Path) -> bool:
     debian = ChangingBase(cluster.mirror, BASE_IMAGE)
     shutil.copytree(tree.ROOT / "docs/examples/visits", cluster.sources / "visits")
     cluster.run("volume", "create", "data", "--size", "2200")
-    pushed, passed = 0, _write(cluster, 1, _DATA_FILES)
+    _write(cluster, 1, _DATA_FILES)
+    pushed, passed = 0, True
     for change in range(_CHANGES + 1):
         if change % _CHANGES_PER_DATABASE_UPDATE == 0:
             debian.publish()
             passed &= _step(cluster, disk, "db", "update" if change else "create", "db")
         first = change * 2 % _DATA_FILES + 1
-        passed &= _write(cluster, first, first + 1) & _step(cluster, disk, "backup", "now")
+        _write(cluster, first, first + 1)
+        passed &= _step(cluster, disk, "backup", "now")
         python.publish()
         cluster.write("visits", {"version": str(change)})
         if not _step(cluster, disk, "push", str(cluster.sources / "visits"), "--db", "db"):
@@ -77,9 +79,9 @@ def _measure(cluster: PushCluster, disk: Path) -> bool:
     return passed and pushed > _CHANGES
 
 
-def _write(cluster: PushCluster, first: int, last: int) -> bool:
+def _write(cluster: PushCluster, first: int, last: int) -> None:
     task = ("task", "run", "--rm", "-v", "data:/data", "--", "sh", "-c", _WRITE.format(first, last))
-    return not cluster.dev.run(*task, timeout_s=600).status
+    cluster.run(*task)
 
 
 def _step(cluster: PushCluster, disk: Path, *command: str) -> bool:

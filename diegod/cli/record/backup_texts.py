@@ -10,7 +10,7 @@ def backup_fields(
     backups: BackupOverview, now: float, shown_max: int | None = None
 ) -> Iterator[tuple[str, str]]:
     if not backups.repository:
-        yield "backup", "not set up (diegod backup setup REPOSITORY)"
+        yield "backup", "no off-site copy (diegod backup setup REPOSITORY)"
         return
     age, rehearsed = since(backups.state.verified_backup_at, now), backups.state.rehearsed_at
     parts = [] if backups.is_scheduled else ["turned off"]
