@@ -51,8 +51,9 @@ class HeldAppLock:
     ) -> app_pb2.Release:
         """Add a PENDING release, and return it with its number. An earlier PENDING one fails.
 
-        Only `image`, `config`, `description`, `builder`, `rollback_of`, `source_ids`, `commit` and
-        `rollout_check` are read. `AddReleaseRequest` describes `replace_settings`.
+        Only `image`, `config`, `description`, `builder`, `rollback_of`, `source_ids`, `commit`,
+        `rollout_check` and `database_moments` are read. `AddReleaseRequest` describes
+        `replace_settings`.
         """
         request = app_pb2.AddReleaseRequest(
             release=release, token=self.token, cause=self._cause, replace_settings=replace_settings

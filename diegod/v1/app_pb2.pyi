@@ -64,6 +64,7 @@ class Release(_message.Message):
     ROLLOUT_CHECK_FIELD_NUMBER: _builtins.int
     CHANGED_IN_PLACE_FIELD_NUMBER: _builtins.int
     COMMIT_FIELD_NUMBER: _builtins.int
+    DATABASE_MOMENTS_FIELD_NUMBER: _builtins.int
     app: _builtins.str
     domain: _builtins.str
     number: _builtins.int
@@ -102,6 +103,10 @@ class Release(_message.Message):
     def commit(self) -> Global___GitCommit:
         """Set if its image was deployed from Git"""
 
+    @_builtins.property
+    def database_moments(self) -> _containers.RepeatedCompositeFieldContainer[Global___DatabaseMoment]:
+        """The databases that its release command could change"""
+
     def __init__(
         self,
         *,
@@ -122,14 +127,42 @@ class Release(_message.Message):
         rollout_check: _definition_pb2.HttpCheck | None = ...,
         changed_in_place: _abc.Iterable[_record_pb2.DesiredLrp] | None = ...,
         commit: Global___GitCommit | None = ...,
+        database_moments: _abc.Iterable[Global___DatabaseMoment] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["commit", b"commit", "config", b"config", "created_at", b"created_at", "rollout_check", b"rollout_check"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "builder", b"builder", "by", b"by", "changed_in_place", b"changed_in_place", "commit", b"commit", "config", b"config", "created_at", b"created_at", "description", b"description", "domain", b"domain", "failure_reason", b"failure_reason", "image", b"image", "number", b"number", "request_id", b"request_id", "rollback_of", b"rollback_of", "rollout_check", b"rollout_check", "source_ids", b"source_ids", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "builder", b"builder", "by", b"by", "changed_in_place", b"changed_in_place", "commit", b"commit", "config", b"config", "created_at", b"created_at", "database_moments", b"database_moments", "description", b"description", "domain", b"domain", "failure_reason", b"failure_reason", "image", b"image", "number", b"number", "request_id", b"request_id", "rollback_of", b"rollback_of", "rollout_check", b"rollout_check", "source_ids", b"source_ids", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___Release: _TypeAlias = Release  # noqa: Y015
+
+@_typing.final
+class DatabaseMoment(_message.Message):
+    """The state of a database before a release command, which `diegod db restore` can return to."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DATABASE_FIELD_NUMBER: _builtins.int
+    BACKUP_AT_FIELD_NUMBER: _builtins.int
+    database: _builtins.str
+    @_builtins.property
+    def backup_at(self) -> _timestamp_pb2.Timestamp:
+        """The backup for that command. Unset: use the release's `created_at`"""
+
+    def __init__(
+        self,
+        *,
+        database: _builtins.str = ...,
+        backup_at: _timestamp_pb2.Timestamp | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["backup_at", b"backup_at"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backup_at", b"backup_at", "database", b"database"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DatabaseMoment: _TypeAlias = DatabaseMoment  # noqa: Y015
 
 @_typing.final
 class GitCommit(_message.Message):

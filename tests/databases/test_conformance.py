@@ -143,9 +143,11 @@ def test_a_client_without_the_plugin_lists_its_database_and_retains_the_binding(
         (("connect", "cache", "--read-only"), "has no read-only roles"),
         (("update", "cache", "--set", "hz=1"), "has no settings"),
         (("update", "cache", "--replicas", "3"), "has no --replicas"),
-        (("restore", "cache", "--as", "copy"), "volume"),
     ):
         assert why in author.attempt(*arguments).err
+    author.run("shell", "cache", "--", "set", "answer", "42")
+    author.run("restore", "cache", "--as", "copy")
+    assert author.run("shell", "copy", "--", "get", "answer").out.strip() == "42"
 
     assert "acme 8" in db.run("ls").out
     assert "the engine plugin acme is not installed" in db.run("show", "cache").out

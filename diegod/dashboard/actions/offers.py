@@ -5,7 +5,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from diegod.dashboard.actions.requests import ActionRequest
 from diegod.dashboard.apps import ShownApp
 from diegod.specs.apps.procfile import WEB
-from diegod.specs.apps.rollback import restored_config, rollback_effects
+from diegod.specs.apps.rollback import (
+    restore_commands,
+    restore_hint,
+    restored_config,
+    rollback_effects,
+)
 from diegod.v1.app_pb2 import Release
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import Cell, DesiredLrp, Rollout, Task, TaskSchedule
@@ -29,6 +34,8 @@ def rollbacks(shown: ShownApp, default_hostname: str) -> list[ActionRequest]:
     for each in (x for x in shown.releases if x.state == Release.SUPERSEDED):
         restored = restored_config(each, current.config, served, default_hostname)
         effects = [*rollback_effects(each.config, current.config, restored)]
+        undone = (x for x in shown.releases if x.number > each.number)
+        effects += map(restore_hint, restore_commands(undone, restored))
         values = {"release": str(each.number), "current": str(current.number)}
         offers.append(ActionRequest("app/rollback", each.app, each.domain, values, effects=effects))
     return offers

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import deepcopy
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.database_roles import follow_moves, roles_for
@@ -22,7 +23,13 @@ from diegod.models.validation.field_rules import shortened
 from diegod.specs.apps.bindings import add_framework_variables
 from diegod.specs.apps.config import changed_variables, merge_environment, unset_variables
 from diegod.specs.apps.copy_values import record_own_variables
-from diegod.specs.apps.rollback import restored_config, rollback_effects, route_names
+from diegod.specs.apps.rollback import (
+    restore_commands,
+    restore_hint,
+    restored_config,
+    rollback_effects,
+    route_names,
+)
 from diegod.status.workload_texts import instances_text
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -52,7 +59,7 @@ async def roll_back(
                 f"Returning to release {current.number}. To go back further, run this again"
             )
             await wait_for_lrps(locked, list((await locked.lrps()).values()))
-            return await finish_deployment(locked)
+            return await _finish_rollback(locked, [undone])
         target = _target(locked, releases, number)
         locked.step(f"Restoring release {target.number} ({target.description})")
         deployment = await _rollback(locked, target, current.config)
@@ -60,7 +67,15 @@ async def roll_back(
             locked.detail(line)
         await follow_moves(locked, deployment.release.config, creates_roles=False)
         await deployment.deploy(with_release_command=False, allow_5xx=True)
-        return await finish_deployment(locked)
+        return await _finish_rollback(locked, [x for x in releases if x.number > target.number])
+
+
+async def _finish_rollback(locked: LockedApp, undone: Sequence[Release]) -> DeployedApp:
+    deployed = await finish_deployment(locked)
+    commands = restore_commands(undone, locked.require_release().config)
+    for each in commands:
+        locked.detail(restore_hint(each))
+    return replace(deployed, restore_commands=(*commands,))
 
 
 async def _rollback(locked: LockedApp, target: Release, current: AppConfig) -> Deployment:

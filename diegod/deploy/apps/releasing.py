@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
+from diegod.deploy.apps.database_moments import take_moments
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.preflight import check_definitions
 from diegod.deploy.apps.rollout import roll_out
@@ -24,6 +25,7 @@ from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.definitions import has_own_image, lrp_definitions, release_task
 from diegod.specs.apps.live_release import runs_release
 from diegod.specs.apps.process_checks import has_default_checks, start_page_request
+from diegod.specs.apps.rollback import restore_commands, restore_hint
 from diegod.status.workload_texts import failure_text
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -72,6 +74,8 @@ class Deployment:
         await create_volumes(self.app, self.release.config, definitions, present)
         if not allow_5xx and self.app.current is not None:
             await self._require_working_page(definitions[0], present.get(self.app.name))
+        if with_release_command:
+            self.release.database_moments.extend(await take_moments(self.app, self.release.config))
         self.release = await self.app.lock.add_release(self.release, replace_settings=True)
         async with self.recorded():
             if with_release_command:
@@ -205,14 +209,16 @@ async def _run_release_command(app: LockedApp, release: Release, like: LrpDefini
             f"To stop it: {app.caller.cli} task cancel {guid}"
         )
         raise
+    undo = [*map(restore_hint, restore_commands([release], release.config))]
     if task.outcome_unknown:
         raise DeployError(
             Reason.FAILED,
             f"the release command {failure_text(task, definition)}. Its outcome is unknown, and "
             "it is not repeated: check what it has changed before you try again",
+            undo,
         )
     if task.failed:
         hint = ". Raise the app's limit with -m" if task.failure == task.OUT_OF_MEMORY else ""
         raise DeployError(
-            Reason.FAILED, f"the release command {failure_text(task, definition)}{hint}"
+            Reason.FAILED, f"the release command {failure_text(task, definition)}{hint}", undo
         )

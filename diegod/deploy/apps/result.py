@@ -36,6 +36,8 @@ class DeployedApp:
     urls: Sequence[str]
     expires_at: str | None  # RFC 3339
     http_status: int | None = None  # of the start page. None: there was no HTTP response
+    #: After a rollback: `db restore` for each database that an undone release could have migrated.
+    restore_commands: Sequence[str] = ()
 
     @property
     def url(self) -> str:

@@ -35,6 +35,9 @@ def release_problems(release: Release) -> Iterator[Problem]:
     yield from rules.url_path("rollout_check.path", release.rollout_check.path)
     yield from http_check_options("rollout_check", release.rollout_check)
     yield from config_problems("config", release.config)
+    for at in (each.backup_at for each in release.database_moments):
+        if at.nanos or not 0 <= at.seconds < 2**33:
+            yield Problem("database_moments.backup_at", "must be a whole second since 1970")
 
 
 def config_problems(path: str, config: AppConfig) -> Iterator[Problem]:

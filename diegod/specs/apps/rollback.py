@@ -1,14 +1,17 @@
 """Decides what a rollback restores and what it retains, and describes that. Pure."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from copy import deepcopy
 
+from diegod.models.databases.names import short_command
+from diegod.models.limits import DATABASE_NAME_BYTES_MAX
 from diegod.models.network.route_options import same_route
 from diegod.models.network.routes import claims, http_claim
-from diegod.specs.apps.bindings import retain_bindings
+from diegod.specs.apps.bindings import app_bindings, retain_bindings
 from diegod.specs.apps.config import changed_variables, retain_instances, variable_values
 from diegod.specs.apps.retained import retain_settings
 from diegod.v1.app_pb2 import AppConfig, Release
+from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import Routes
 
 
@@ -54,6 +57,27 @@ def rollback_effects(target: AppConfig, current: AppConfig, restored: AppConfig)
         yield f"This restores the route {added}"
     if retained := route_names(restored.routes, without=target.routes):
         yield f"This retains the route {retained}. Remove a host name with diegod app route --rm"
+
+
+def restore_commands(undone: Iterable[Release], config: AppConfig) -> list[str]:
+    """Return a command for each database of `config` that the releases' commands could change.
+
+    It restores the moment before the first of them. A failed release can have changed data too.
+    """
+    commands: dict[str, str] = {}
+    for release in sorted(undone, key=lambda each: each.number):
+        bound, suffix = app_bindings(config, release.app), f"-before-{release.number}"
+        for moment in (each for each in release.database_moments if each.database in bound):
+            at = moment.backup_at if moment.HasField("backup_at") else release.created_at
+            new = moment.database[: DATABASE_NAME_BYTES_MAX - len(suffix)] + suffix
+            flags = ("--to", f"{at.ToDatetime().isoformat()}Z", "--as", new, "--replacement")
+            database = Database(domain=release.domain, name=moment.database)
+            commands.setdefault(moment.database, short_command(database, "db restore", *flags))
+    return [*commands.values()]
+
+
+def restore_hint(command: str) -> str:
+    return f"The changes of a release command are not undone. For the data before them: {command}"
 
 
 def route_names(routes: Routes, *, without: Routes) -> str:

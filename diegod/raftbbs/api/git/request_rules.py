@@ -8,6 +8,7 @@ from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.api.git.app_limits import AppLimits, require
 from diegod.raftbbs.api.workloads.naming import is_by_name
 from diegod.raftbbs.core.resources.scoped_names import lrp_in, task_in
+from diegod.specs.databases.credentials import binding_of
 from diegod.v1 import app_pb2 as apps
 from diegod.v1 import lrp_pb2 as lrps
 from diegod.v1 import task_pb2 as tasks
@@ -25,7 +26,7 @@ from diegod.v1.ingress_pb2 import RetryCertificatesRequest
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Task
 from diegod.v1.secret_pb2 import RemoveSecretRequest, SetSecretRequest
 from diegod.v1.stream_pb2 import ReadLogsRequest
-from diegod.v1.volume_pb2 import CreateVolumeRequest
+from diegod.v1.volume_pb2 import BackUpVolumeRequest, CreateVolumeRequest
 
 #: These need no check of their requests. The replies of lists are filtered.
 UNCHECKED = frozenset(
@@ -108,6 +109,10 @@ def check_request(limits: AppLimits, method_name: str, request: Any) -> None:
             limits.check_names([f"read-only volume {request.name}"])
             is_plain = not (request.driver or request.driver_options)
             require(is_plain or limits.state.volume(request.name), "choose a volume driver")
+        case BackUpVolumeRequest():
+            bindings = (binding_of(each.removeprefix("secret ")) for each in limits.attached.names)
+            volumes = {volume_name(app.domain, x.database) for x in bindings if x.name == app.name}
+            require(request.name in volumes, "back up anything but the databases of its app")
         case SetSecretRequest() | RemoveSecretRequest():
             require(is_preview, "change a secret")
             require(not getattr(request, "copied_from", ""), "copy a secret")

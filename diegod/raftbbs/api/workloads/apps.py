@@ -119,6 +119,7 @@ class AppService:
             rollback_of=given.rollback_of,
             request_id=request.request_id,
             source_ids=given.source_ids,
+            database_moments=given.database_moments,
         )
         release.config.ClearField("removed_processes")
         release.config.ClearField("adopted_routes")

@@ -78,12 +78,12 @@ class Operator(Shop):
     def colleague(self):
         return Operator(self.teams, EVERY)
 
-    async def create(self, name):
+    async def create(self, name, engine=POSTGRES):
         record = Database(domain="default", name=name, image={"rootfs": rootfs(1)})
         volume = f"db_{name}_default"
-        await self.api.secrets.set(f"db_{name}", {POSTGRES.data_format: b"1", "role.diegod": b"x"})
+        await self.api.secrets.set(f"db_{name}", {engine.data_format: b"1", "role.diegod": b"x"})
         await self.teams.call(ADMIN, "VolumeService/Create", name=volume, size_mb=2048)
-        await self.teams.lrp(ADMIN, with_tools(database_parts(record, POSTGRES).server, 6))
+        await self.teams.lrp(ADMIN, with_tools(database_parts(record, engine).server, 6))
         use = {"name": volume, "work_domain": "default", "folder_id": name}
         await self.teams.bbs.done(C1, use_volume=use)
 

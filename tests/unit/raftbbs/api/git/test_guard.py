@@ -7,11 +7,14 @@ import pytest
 from diegod.engines.postgres import POSTGRES
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
+from diegod.raftbbs.api.git.guard import DeploymentGuard
 from diegod.raftbbs.api.git.request_rules import UNCHECKED
 from diegod.rpc.methods import method
 from diegod.rpc.methods.declaration import CLIENTS
+from diegod.rpc.methods.resources import VolumeApi
 from diegod.v1.container_pb2 import ExecRequest
 from diegod.v1.definition_pb2 import TaskDefinition
+from diegod.v1.volume_pb2 import BackUpVolumeRequest, VolumeBackup
 from tests.unit.raftbbs.api.git.connected import IMAGE, SHOP_APP, web
 from tests.unit.raftbbs.api.teams import ADMIN, SHOP
 from tests.unit.raftbbs.api.test_domain_isolation import join
@@ -56,7 +59,14 @@ async def attached(shop):
     return shop
 
 
-async def test_a_binding_can_follow_only_the_move_that_an_operator_has_started(shop):
+async def test_a_binding_allows_its_backup_and_only_the_move_that_an_operator_has_started(shop):
+    async def back_up(request, caller):
+        yield VolumeBackup(id=request.name)
+
+    async def backup_of(name):
+        handlers = DeploymentGuard(shop.connections).guarded({VolumeApi.BACK_UP.name: back_up})
+        return await anext(handlers[VolumeApi.BACK_UP.name](BackUpVolumeRequest(name=name), task))
+
     def bound(name):
         url = {"name": f"db_{name}_binding_shop", "key": "url", "environment_variable": "URL"}
         return {"secrets": [url]}
@@ -79,6 +89,9 @@ async def test_a_binding_can_follow_only_the_move_that_an_operator_has_started(s
     task, token = await shop.deployment()
     assert await is_denied(shop.desire(task, token, web(**bound("three"))))
     await shop.desire(task, token, web(**bound("two")))
+    assert (await backup_of("db_one_shop")).id == "db_one_shop"
+    for other in ("db_three_shop", "db_one_blog", "uploads"):
+        assert await is_denied(backup_of(other))
 
 
 async def test_an_lrp_gets_only_what_is_attached(attached):
