@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from diegod.cellruntime.container_access.flow import RateLimiter
@@ -13,15 +14,17 @@ from diegod.contracts.backend import ContainerSpec, ContainerState, ExecResult
 from diegod.database_tools import layout
 from diegod.internal.v1.command_pb2 import ReportVolumeBackup
 from diegod.internal.v1.database_status_pb2 import ListDatabaseStatusesReply
+from diegod.models.backups.volumes import VolumeBackupError
 from diegod.models.databases.names import volume_name
 from diegod.models.errors import DomainError, Reason
 from diegod.node.cell_parts.volumes import VolumesOfBbs
-from diegod.rpc.methods.internal import DatabaseStatusApi
+from diegod.rpc.methods.internal import DatabaseStatusApi, VolumeBackupApi
 from diegod.rpc.methods.resources import ImageApi
 from diegod.rpc.methods.workloads import LogApi
 from diegod.v1.container_pb2 import ExecEnd, ExecReply
 from diegod.v1.image_pb2 import ResolveImageReply
-from diegod.v1.record_pb2 import Cell
+from diegod.v1.record_pb2 import Cell, Volume
+from diegod.v1.volume_pb2 import ListVolumeBackupsReply, VolumeBackup
 from tests.sim.databases.servers import BROKEN, MEMBER, SINGLE, Server, Servers
 from tests.sim.roles import SimCell
 from tests.sim.topology import CellPlan
@@ -29,6 +32,7 @@ from tests.sim.world.containers import SimBackend
 
 #: The fraction of builds, checks, restores and trials that fail during the faults.
 _FAILING_TASKS = 0.1
+_OFFSITE_ID = "0" * 64
 
 
 class DatabaseCell(SimCell):
@@ -37,7 +41,9 @@ class DatabaseCell(SimCell):
     def __init__(self, servers: Servers, name: str, directory: Path) -> None:
         super().__init__(servers.ring, CellPlan(name, "z1", 8192, 40))
         self.servers = servers
-        self.volumes_directory, self.restore_backup = directory / name, _restore_backup
+        self.volumes_directory, self.restore_backup = directory / name, self._restore_backup
+        #: The local backups, with the name and the ID of their volume.
+        self._backups: list[tuple[str, int, VolumeBackup]] = []
 
     def describe(self, cell: Cell) -> None:
         cell.machine_id, cell.os, cell.arch = f"{self.name}-{cell.machine_id}", "linux", "amd64"
@@ -54,10 +60,39 @@ class DatabaseCell(SimCell):
         handlers[ImageApi.RESOLVE.name] = _resolve
         handlers[LogApi.READ.name] = _read_logs
         handlers[DatabaseStatusApi.LIST.name] = self._list_statuses
+        handlers[VolumeBackupApi.LIST.name] = self._list_backups
+        handlers[VolumeBackupApi.BACK_UP.name] = partial(self._back_up, records)
         process.main(self._keep_backing_up(records))
 
+    async def _back_up(self, records: VolumesOfBbs, request, caller):
+        await asyncio.sleep(1.0)
+        for volume in (x.volume for x in await records.statuses() if x.volume.name == request.name):
+            yield self._add_backup(volume)
+            return
+        raise DomainError(Reason.RESOURCE_NOT_FOUND, "the volume was removed")
+
+    def _add_backup(self, volume: Volume) -> VolumeBackup:
+        backup = VolumeBackup(id=f"{len(self._backups) + 1:x}", cell_id=self.name, consistent=True)
+        backup.taken_at.FromSeconds(int(self.machine.wall()))
+        self._backups.append((volume.name, volume.volume_id, backup))
+        return backup
+
+    async def _list_backups(self, request, caller) -> ListVolumeBackupsReply:
+        own = (each for _, owner, each in self._backups if owner == request.local_volume_id)
+        return ListVolumeBackupsReply(backups=own)
+
+    async def _restore_backup(self, volume, folder, scratch: Path) -> Path:
+        await asyncio.sleep(2.0)
+        ring, refill = self.ring, folder.refill
+        known = {_OFFSITE_ID, *(x.id for name, _, x in self._backups if name == refill.source)}
+        if refill.source and (refill.snapshot_id not in known or _task_fails(ring)):
+            raise VolumeBackupError(f"cannot restore the backup {refill.snapshot_id}")
+        ring.counts["restore of a backup"] += bool(refill.source)
+        (files := scratch / "volume").mkdir(parents=True)
+        return files
+
     async def _keep_backing_up(self, records: VolumesOfBbs) -> None:
-        """Report one backup of each directory, because `db recover` needs it."""
+        """Report one backup of each directory, because `db recover` needs it. It is also local."""
         while True:
             await asyncio.sleep(3.0)
             with suppress(DomainError):
@@ -65,7 +100,8 @@ class DatabaseCell(SimCell):
                     for each in volume.folders:
                         if each.cell_id == self.name and not each.backup.snapshot_id:
                             report = ReportVolumeBackup(name=volume.name, folder_id=each.folder_id)
-                            report.backup.snapshot_id = "0" * 64
+                            report.backup.snapshot_id = _OFFSITE_ID
+                            report.backup.taken_at.CopyFrom(self._add_backup(volume).taken_at)
                             report.backup.attempted_at.FromSeconds(int(self.machine.wall()))
                             await records.report_backup(report)
 
@@ -78,10 +114,9 @@ class DatabaseCell(SimCell):
         return reply
 
 
-async def _restore_backup(volume, folder, scratch: Path) -> Path:
-    await asyncio.sleep(2.0)
-    (files := scratch / "volume").mkdir(parents=True)
-    return files
+def _task_fails(ring) -> bool:
+    has_faults = ring.loop.time() < ring.faults_end_s
+    return has_faults and ring.chance("database tasks").random() < _FAILING_TASKS
 
 
 async def _resolve(request, caller) -> ResolveImageReply:
@@ -115,7 +150,7 @@ class _Backend(SimBackend):
         ring, chance = self._ring, self._ring.chance("database tasks")
         if not spec.handle.startswith("t-"):
             return {"runs_s": 0.05, "status": 1} if BROKEN in spec.env else {}
-        fails = ring.loop.time() < ring.faults_end_s and chance.random() < _FAILING_TASKS
+        fails = _task_fails(ring)
         packages = f"17.6 {int(ring.loop.time()) // 60:016}"  # there are newer ones each minute
         results = {"/diegod/result": packages, layout.RESULT_FILE: f"{ring.right_time_s()}\n"}
         leaves = {path: text.encode() for path, text in results.items()}

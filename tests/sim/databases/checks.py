@@ -4,6 +4,7 @@
 - No acknowledged change is undone.
 - Each workload is bound to one database, and never returns to one that it has left.
 - A replaced password stays invalid.
+- A restored backup is not newer than the requested moment, and precedes its server.
 """
 
 from collections import defaultdict
@@ -15,6 +16,7 @@ from diegod.internal.v1.command_pb2 import Batch, Command, StoredDatabaseOperati
 from diegod.models.cluster.epochs import epoch_of
 from diegod.models.databases.names import secret_name
 from diegod.models.databases.operations import LEASED, is_active, operation_name
+from diegod.models.definitions.volume_locations import UNFILLED
 from diegod.raftbbs.core.databases import lookup
 from diegod.raftbbs.replica import AppliedEntry
 from diegod.raftbbs.store.state import StateView
@@ -82,6 +84,7 @@ class DatabaseChecks:
             values = state.secret(DOMAIN, secret_name(record.name)).versions[-1].values
             self._passwords[record.name] = {key: value.decode() for key, value in values.items()}
             self._check_record(record)
+            self._check_files(state, record)
 
     # One operation at a time.
 
@@ -144,6 +147,8 @@ class DatabaseChecks:
                 self._end_rotation(name)
             return
         self._ring.counts[operation_name(operation)] += 1
+        if stored.refill.source and 0 < operation.moment.seconds < operation.restored_at.seconds:
+            self._ring.complain(f"{name} has a backup from after the requested moment")
         change, known = operation.change, self._acknowledged[name]
         known.settings.update(change.settings)
         known.memory_mb = {change.memory_mb} if change.memory_mb else known.memory_mb
@@ -154,6 +159,13 @@ class DatabaseChecks:
         known.has_repository |= bool(stored.repository.address)
         if operation.kind == _Operation.ROTATE:
             self._end_rotation(name)
+
+    def _check_files(self, state: StateView, record: Database) -> None:
+        active = self._active.get(record.name, StoredDatabaseOperation())
+        if active.refill.source and record.has_server:
+            parts = lookup.parts_of(state, record)
+            if not parts.has_data or parts.volume.folders[0].folder_id == UNFILLED:
+                self._ring.complain(f"{record.name} has a server before its restored files")
 
     # No acknowledged change is undone.
 

@@ -37,7 +37,7 @@ from tests.sim.simulation import Report
 #: The commands that must succeed, so that the invariants are not checked on an idle cluster.
 SUCCESSES = (
     *("create", "update", "convert", "rotate", "restore", "recover", "remove", "delete", "move"),
-    *("bind", "lrp update", "lrp stop"),
+    *("bind", "lrp update", "lrp stop", "restore of a backup"),
 )
 #: Events that must occur at least once in each block of seeds.
 COUNTS = (
@@ -77,7 +77,7 @@ class DatabaseStory:
         await ring.until(lambda: len(ring.history.rows.cells) == _CELLS, 20.0, 0.1)
         deployments = (run(User.deploy, each) for each in WORKLOADS)
         done = await asyncio.gather(
-            run(User.create, "shop"), run(User.create, VALKEY), *deployments
+            run(User.create, "shop"), run(User.create, VALKEY[0]), *deployments
         )
         done += await asyncio.gather(*(run(User.bind, x, y[0]) for x, y in WORKLOADS.items()))
         if not all(done):

@@ -4,6 +4,7 @@ import asyncio
 import math
 from collections.abc import Awaitable, Callable
 from contextlib import nullcontext
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from diegod.client import Client
@@ -33,9 +34,9 @@ from tests.sim.databases.servers import BROKEN
 if TYPE_CHECKING:
     from tests.sim.ring import Ring
 
-POSTGRES, VALKEY = ("shop", "blog", "copy"), "cache"
+POSTGRES, VALKEY = ("shop", "blog", "copy"), ("cache", "cache-copy")
 #: Each workload uses databases of one engine.
-WORKLOADS = {"web": POSTGRES, "worker": POSTGRES, "queue": (VALKEY,)}
+WORKLOADS = {"web": POSTGRES, "worker": POSTGRES, "queue": VALKEY}
 REPOSITORY = BackupDestination(
     address="s3:https://s3.example.com/backups",
     environment=["AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=key"],
@@ -79,9 +80,9 @@ class User(Caller):
             raise
 
     async def create(self, name: str, *, replicas: int = 0) -> None:
-        has_repository = replicas or (name != VALKEY and self._chance.random() < 0.5)
+        has_repository = replicas or (name in POSTGRES and self._chance.random() < 0.5)
         options = DatabaseOptions(
-            engine="valkey" if name == VALKEY else "",
+            engine="valkey" if name in VALKEY else "",
             replicas=replicas,
             repository=REPOSITORY if has_repository else None,
         )
@@ -90,7 +91,7 @@ class User(Caller):
     async def update(self, name: str) -> None:
         setting = {f"app.change_{self._number}": self._chance.choice([*"12345", BROKEN])}
         choices = [{}, {"memory_mb": 512 + self._number}, {"size_mb": 20_000 + self._number}]
-        if name != VALKEY:
+        if name in POSTGRES:
             choices += [{"settings": setting}] * 3 + [{"repository": REPOSITORY}]
         options = DatabaseOptions(**self._chance.choice(choices))
         await operations.update_database(self, self._client, name, options)
@@ -100,8 +101,11 @@ class User(Caller):
         await operations.update_database(self, self._client, name, options)
 
     async def restore(self, source: str, name: str, *, is_replacement: bool = False) -> None:
+        moment, options = None, DatabaseOptions()
+        if source in VALKEY and self._chance.random() < 0.5:
+            moment = datetime.fromtimestamp(self.clock.wall() - self._chance.uniform(0, 10), UTC)
         await operations.restore_database(
-            self, self._client, source, name, None, DatabaseOptions(), is_replacement=is_replacement
+            self, self._client, source, name, moment, options, is_replacement=is_replacement
         )
 
     async def rotate(self, name: str, workload: str = "") -> None:
@@ -217,18 +221,19 @@ class Users:
         """Yield the weight, the method and the arguments of each command that can be useful."""
         chance, checks, counts = self._chance, self._checks, self._ring.counts
         used = {x for each in checks.lrps.values() for x in databases_of(each.definition)}
-        serving = [each for each in POSTGRES if each in checks.lrps] or POSTGRES
 
         def weight(kind: str, usual: float) -> float:
             return usual if counts[kind] else 8 * usual
 
-        for name in (*POSTGRES, VALKEY):
+        for name in (*POSTGRES, *VALKEY):
+            alike = POSTGRES if name in POSTGRES else VALKEY
+            serving = [each for each in alike if each in checks.lrps] or alike
             record, lrp = checks.records.get(name), checks.lrps.get(name)
-            if name != VALKEY and not lrp:
-                options = {"is_replacement": chance.random() < 0.3}
-                yield weight("restore", 1.5), User.restore, (chance.choice(serving), name), options
             if not lrp:
-                replicas = 3 * (name != VALKEY and chance.random() < 0.15)
+                options = {"is_replacement": chance.random() < 0.3}
+                kind = "restore" if name in POSTGRES else "restore of a backup"
+                yield weight(kind, 1.5), User.restore, (chance.choice(serving), name), options
+                replicas = 3 * (name in POSTGRES and chance.random() < 0.15)
                 yield 2, User.create, (name,), {"replicas": replicas}
             if record is None:
                 continue
@@ -246,10 +251,10 @@ class Users:
                 if lrp.stopped
                 else (weight("lrp stop", 0.3), User.stop, (name,), {})
             )
-            if name != VALKEY and record.replicas == 1:
+            if name in POSTGRES and record.replicas == 1:
                 yield weight("convert", 0.4), User.convert, (name,), {}
-            if name != VALKEY and name in used:
-                others = [each for each in serving if each != name] or POSTGRES
+            if name in used:
+                others = [each for each in serving if each != name] or alike
                 yield weight("move", 1.5), User.move, (name, chance.choice(others)), {}
         for workload, names in WORKLOADS.items():
             yield 1, User.deploy, (workload,), {}
