@@ -165,7 +165,7 @@ class LocalSnapshots:
         The newest one and those from before an upgrade stay until the disk is nearly full.
         """
         snapshots, upgrades = self._all(), self._before_upgrades()
-        days = {each.manifest.taken_at_s // DAY_S: each for each in reversed(snapshots)}
+        days = {each.manifest.taken_at_s // DAY_S: each for each in snapshots}
         order = sorted(snapshots[:-1], key=lambda each: each in days.values())
         used = sum(each.size for each in (*snapshots, *upgrades))
         available = used + shutil.disk_usage(self._member.environment.path).free

@@ -24,7 +24,16 @@ def test_each_moment_of_the_last_week_has_a_backup_from_the_day_before(gaps_h):
     for moment in range(max(taken[0], now - WEEK_S), now + 1, HOUR_S):
         best = max(each for each in taken if each <= moment)
         found = max(each for each in retained.values() if each <= moment)
-        assert best - found < (1 if now - best < DAY_S else DAY_S)
+        following = min((each for each in taken if each > moment), default=now)
+        if now - moment < DAY_S or following // DAY_S != best // DAY_S:
+            assert found == best
+        assert not [each for each in taken if found < each < moment // DAY_S * DAY_S]
+
+
+def test_a_mistake_after_quiet_days_does_not_delete_the_last_good_backup():
+    times = {"first": 0, "morning": HOUR_S, "evening": 20 * HOUR_S, "mistake": 4 * DAY_S}
+    assert thinned(times, 10 * DAY_S) == ["first", "morning"]
+    assert thinned(times, 11 * DAY_S) == ["first", "morning", "evening"]
 
 
 def test_a_month_of_hourly_backups_leaves_few():
@@ -33,7 +42,7 @@ def test_a_month_of_hourly_backups_leaves_few():
         retained[str(now)] = now
         for each in thinned(retained, now):
             del retained[each]
-        assert len(retained) <= 24 + 8
+        assert len(retained) <= 25 + 8
 
 
 def test_requested_and_consistent_backups_are_not_displaced():

@@ -80,7 +80,7 @@ async def test_snapshots_are_hourly_and_thinned_over_a_week(site):
     await site.at(2, changed=False)
     assert site.hours() == [0, 1]
     await site.at(*range(12, 9 * 24 + 1, 12), 9 * 24 + 1)
-    assert site.hours() == [48, 72, 96, 120, 144, 168, 192, 204, 216, 217]
+    assert site.hours() == [36, 60, 84, 108, 132, 156, 180, 192, 204, 216, 217]
     assert not site.warnings()
 
 
@@ -95,11 +95,11 @@ async def test_snapshots_give_way_to_a_filling_disk(site):
     await site.at(0, 24, 25, 26, 48, 49)
     site.leave_space_for(4)
     await site.at(49.1)
-    assert site.hours() == [0, 24, 48, 49]
+    assert site.hours() == [0, 26, 48, 49]
     assert "deleted snapshots of its store from 2030-03-28" in site.warnings()
     site.leave_space_for(2)
     await site.at(49.2)
-    assert site.hours() == [48, 49]
+    assert site.hours() == [26, 49]
     site.disk_bytes = 500 * MB
     await site.at(49.3, 51)
     assert site.hours() == []
