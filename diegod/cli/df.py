@@ -27,12 +27,14 @@ class Prunable(StrEnum):
     BUILD_CACHES = "build-caches"
     LOGS = "logs"
     SET_ASIDE_IMAGES = "set-aside-images"
+    SET_ASIDE_VOLUMES = "set-aside-volumes"
 
 
 _DELETED = {
     Prunable.BUILD_CACHES: "the build caches and cached downloads that are not in use",
     Prunable.LOGS: "the logs of exited containers, and the rotated logs of running ones,",
     Prunable.SET_ASIDE_IMAGES: "the images that the restored cluster does not list",
+    Prunable.SET_ASIDE_VOLUMES: "the volumes and databases that could still be undeleted",
 }
 _LABELS = {
     DiskPart.IMAGES: "images",
@@ -66,7 +68,8 @@ async def df(
         typer.Option(
             "--prune",
             metavar="PART",
-            help="Delete the reclaimable build-caches, logs or set-aside-images (repeatable).",
+            help="Delete the reclaimable build-caches, logs, set-aside-images or, as an admin, "
+            "set-aside-volumes (repeatable).",
         ),
     ] = None,
     yes: YesOption = False,
@@ -143,6 +146,8 @@ def _print_disk(session: Session, disk: CellDisk) -> None:
 
 def _label(disk: CellDisk, part: DiskPart) -> str:
     label = _LABELS.get(part.kind, "other diegod data")
+    if part.deleted_id:
+        return f"deleted data of {part.volume}"
     if part.set_aside_id:
         return f"set-aside copy of {part.volume} (in the pool)"
     if part.path:
@@ -161,8 +166,8 @@ def _command(session: Session, disk: CellDisk, part: DiskPart) -> str:
     if part.path:
         return f"rm -r {shlex.quote(part.path)}"
     prunable = {DiskPart.Kind.Value(each.name): each.value for each in Prunable}
-    if part.set_aside_id:
-        words = ["volume", "discard", part.volume, part.set_aside_id]
+    if part.set_aside_id or part.deleted_id:
+        words = ["volume", "discard", part.volume, part.set_aside_id or str(part.deleted_id)]
     elif part.volume:
         words = ["volume", "rm", part.volume]
     elif part.kind in prunable:

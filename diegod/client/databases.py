@@ -17,6 +17,7 @@ OperationRequest = (
     | api.RotateDatabaseRequest
     | api.RecoverDatabaseRequest
     | api.RemoveDatabaseRequest
+    | api.UndeleteDatabaseRequest
     | api.LeaseDatabaseRequest
 )
 _METHODS: dict[type, Method[Any, api.DatabaseOperationReply]] = {

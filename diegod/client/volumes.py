@@ -151,7 +151,7 @@ class Volumes:
         return reply.volume
 
     async def remove(self, name: str, *, accept_loss: bool = False, cause: str = "") -> int:
-        """Remove a volume and delete its data from its cells. Return the revision of the removal.
+        """Remove a volume, and set its data aside for a week. Return the revision of the removal.
 
         With `accept_loss`, abandon any data that is on missing cells.
         """
@@ -160,6 +160,32 @@ class Volumes:
         )
         reply = await VolumeApi.REMOVE.call(self._cluster, request, self._timeout_s)
         return reply.revision
+
+    async def deleted(self) -> Sequence[volume_pb2.DeletedData]:
+        """Return the removed and replaced data of the last week, oldest first."""
+        request = volume_pb2.ListVolumesRequest(with_deleted=True)
+        return (await VolumeApi.LIST.call(self._cluster, request, self._timeout_s)).deleted
+
+    async def undelete(
+        self, deleted: volume_pb2.DeletedData, *, new_name: str = "", cause: str = ""
+    ) -> record_pb2.Volume:
+        """Bring back an entry of `deleted()`, and return its volume."""
+        request = volume_pb2.UndeleteVolumeRequest(
+            request_id=self._ids.new_id(),
+            cause=cause,
+            domain=deleted.volume.domain,
+            deleted_name=deleted.volume.name,
+            id=deleted.id,
+            new_name=new_name,
+        )
+        return (await VolumeApi.UNDELETE.call(self._cluster, request, self._timeout_s)).volume
+
+    async def purge(self, deleted: volume_pb2.DeletedData, *, cause: str = "") -> None:
+        """Delete an entry of `deleted()` permanently. Only an admin may."""
+        request = volume_pb2.PurgeDeletedDataRequest(
+            request_id=self._ids.new_id(), cause=cause, name=deleted.volume.name, id=deleted.id
+        )
+        await VolumeApi.PURGE.call(self._cluster, request, self._timeout_s)
 
     async def abandon_directory(
         self, name: str, index: int, *, cause: str = ""

@@ -52,6 +52,7 @@ from diegod.raftbbs.api.relays.logs import LogRelay
 from diegod.raftbbs.api.relays.router_streams import RouterStreams
 from diegod.raftbbs.api.relays.usage import UsageOfCells
 from diegod.raftbbs.api.resources.databases import DatabaseService
+from diegod.raftbbs.api.resources.deleted_data import DeletedDataService, keep_expiring
 from diegod.raftbbs.api.resources.images import ImageNames
 from diegod.raftbbs.api.resources.imported_images import ImportedImageService
 from diegod.raftbbs.api.resources.registries import RegistryService
@@ -137,6 +138,7 @@ class MemberServices:
             self._instances.keep_current(MemberHandle(member)),
             review_cells(MemberHandle(member)),
             keep_collecting_images(MemberHandle(member), clock.wall),
+            keep_expiring(MemberHandle(member), clock),
             exit_when_removed(member, dialer, clock),
             self._offsite.scheduler.run(),
             self._permissions.keep_checking_access(),
@@ -222,6 +224,7 @@ def handlers(
         **DomainService(handle, instances).handlers(),
         **IsolationDefaultService(handle).handlers(),
         **VolumeService(handle, dialer, wall).handlers(),
+        **DeletedDataService(handle).handlers(),
         **ReplicatedVolumeService(handle, wall).handlers(),
         **VolumeRepositoryService(handle, wall).handlers(),
         **VolumeBackupLists(handle, dialer).handlers(),

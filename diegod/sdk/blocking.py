@@ -204,6 +204,7 @@ class SyncCluster(_Blocking[AsyncCluster]):
     db_shell = _blocking(AsyncCluster.db_shell)
     db_import = _blocking(AsyncCluster.db_import)
     db_export = _blocking(AsyncCluster.db_export)
+    db_undelete = _blocking(AsyncCluster.db_undelete)
     db_restore = _blocking(AsyncCluster.db_restore)
     db_recover = _blocking(AsyncCluster.db_recover)
     db_update = _blocking(AsyncCluster.db_update)
@@ -211,6 +212,7 @@ class SyncCluster(_Blocking[AsyncCluster]):
     volume_backups = _blocking(AsyncCluster.volume_backups)
     volume_backup = _blocking(AsyncCluster.volume_backup)
     volume_restore = _blocking(AsyncCluster.volume_restore)
+    volume_undelete = _blocking(AsyncCluster.volume_undelete)
     volume_recover = _blocking(AsyncCluster.volume_recover)
     close = _blocking(AsyncCluster.close)
 

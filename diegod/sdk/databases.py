@@ -22,6 +22,7 @@ from diegod.deploy.databases.operations import (
     remove_database,
     restore_database,
     rotate_passwords,
+    undelete_database,
     update_database,
 )
 from diegod.deploy.databases.programs import running_server
@@ -234,7 +235,10 @@ class DatabaseMethods:
     async def db_remove(
         self, name: str, *, delete_data: bool = False, expected_revision: int = 0
     ) -> None:
-        """Remove a database that has no bound apps. Its data remains by default."""
+        """Remove a database that has no bound apps. Its data remains by default.
+
+        With `delete_data`, `db_undelete` can bring it back for a week.
+        """
         caller = self._caller
         await remove_database(
             caller,
@@ -243,6 +247,14 @@ class DatabaseMethods:
             delete_data=delete_data,
             expected_revision=expected_revision,
         )
+
+    async def db_undelete(
+        self, name: str, *, new_name: str = "", deleted_id: int = 0
+    ) -> DatabaseSummary:
+        """Bring back a database that was removed with its data in the last week, and start it."""
+        caller, client = self._caller, self._caller.connected
+        await undelete_database(caller, client, name, new_name=new_name, deleted_id=deleted_id)
+        return await show_database(client, new_name or name)
 
 
 def _options(

@@ -12,6 +12,7 @@ from diegod.deploy.volumes.listing import (
 from diegod.deploy.volumes.lookup import find
 from diegod.deploy.volumes.recovery import RecoveryOptions, recover_volume
 from diegod.deploy.volumes.restoring import RestoreOptions, VolumeRestore
+from diegod.deploy.volumes.undeletion import undelete_volume
 from diegod.sdk.connection import ProgramCaller
 from diegod.sdk.definitions import restore_moment
 
@@ -67,6 +68,11 @@ class VolumeMethods:
             host_folder=folder,
         )
         return await VolumeRestore(caller, caller.connected, name, options).run()
+
+    async def volume_undelete(self, name: str, *, new_name: str = "", deleted_id: int = 0) -> None:
+        """Bring back the data that a removal or a restore has set aside in the last week."""
+        client = self._caller.connected
+        await undelete_volume(client, name, new_name=new_name, deleted_id=deleted_id)
 
     async def volume_recover(
         self,

@@ -488,7 +488,7 @@ class RemoveDatabaseRequest(_message.Message):
     domain: _builtins.str
     name: _builtins.str
     delete_data: _builtins.bool
-    """Also delete its volume and its secret"""
+    """Also remove its volume and its secret, which are set aside for a week"""
     def __init__(
         self,
         *,
@@ -506,6 +506,47 @@ class RemoveDatabaseRequest(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___RemoveDatabaseRequest: _TypeAlias = RemoveDatabaseRequest  # noqa: Y015
+
+@_typing.final
+class UndeleteDatabaseRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    PLUGIN_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    DELETED_NAME_FIELD_NUMBER: _builtins.int
+    ID_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    cause: _builtins.str
+    domain: _builtins.str
+    name: _builtins.str
+    """The name that it gets"""
+    deleted_name: _builtins.str
+    """The name that it had. Empty: `name`"""
+    id: _builtins.int
+    """The `id` of the DeletedData. 0: the newest with that name"""
+    @_builtins.property
+    def plugin(self) -> Global___DatabaseEngineDescription: ...
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        cause: _builtins.str = ...,
+        plugin: Global___DatabaseEngineDescription | None = ...,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        deleted_name: _builtins.str = ...,
+        id: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["plugin", b"plugin"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "deleted_name", b"deleted_name", "domain", b"domain", "id", b"id", "name", b"name", "plugin", b"plugin", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___UndeleteDatabaseRequest: _TypeAlias = UndeleteDatabaseRequest  # noqa: Y015
 
 @_typing.final
 class LeaseDatabaseRequest(_message.Message):

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14\x64iegod/v1/disk.proto\x12\tdiegod.v1\"&\n\x13MeasureDisksRequest\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\"7\n\x11MeasureDisksReply\x12\"\n\x05\x63\x65lls\x18\x01 \x03(\x0b\x32\x13.diegod.v1.CellDisk\"\x9a\x02\n\x08\x43\x65llDisk\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\r\n\x05\x65rror\x18\x02 \x01(\t\x12\x17\n\nsize_bytes\x18\x03 \x01(\x04H\x00\x88\x01\x01\x12\x17\n\nfree_bytes\x18\x04 \x01(\x04H\x01\x88\x01\x01\x12\x1b\n\x0ereserved_bytes\x18\x05 \x01(\x04H\x02\x88\x01\x01\x12\x1c\n\x0fremainder_bytes\x18\x06 \x01(\x04H\x03\x88\x01\x01\x12\"\n\x05parts\x18\x07 \x03(\x0b\x32\x13.diegod.v1.DiskPart\x12\x18\n\x10unreadable_paths\x18\x08 \x01(\rB\r\n\x0b_size_bytesB\r\n\x0b_free_bytesB\x11\n\x0f_reserved_bytesB\x12\n\x10_remainder_bytes\"\xe6\x02\n\x08\x44iskPart\x12&\n\x04kind\x18\x01 \x01(\x0e\x32\x18.diegod.v1.DiskPart.Kind\x12\x12\n\nsize_bytes\x18\x02 \x01(\x04\x12\x19\n\x11reclaimable_bytes\x18\x03 \x01(\x04\x12\x17\n\x0f\x65lsewhere_bytes\x18\x04 \x01(\x04\x12\x0e\n\x06volume\x18\x05 \x01(\t\x12\x14\n\x0cset_aside_id\x18\x06 \x01(\t\x12\x0c\n\x04path\x18\x07 \x01(\t\"\xb5\x01\n\x04Kind\x12\t\n\x05OTHER\x10\x00\x12\n\n\x06IMAGES\x10\x01\x12\x0c\n\x08RELEASES\x10\x02\x12\x10\n\x0c\x42UILD_CACHES\x10\x03\x12\x08\n\x04LOGS\x10\x04\x12\x0b\n\x07VOLUMES\x10\x05\x12\x0f\n\x0bVOLUME_POOL\x10\x06\x12\x15\n\x11SET_ASIDE_VOLUMES\x10\x07\x12\x14\n\x10SET_ASIDE_IMAGES\x10\x08\x12\x0e\n\nCONTAINERS\x10\t\x12\x11\n\rLOCAL_BACKUPS\x10\n\"p\n\x11PruneDisksRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05\x63\x61use\x18\x02 \x01(\t\x12\x0f\n\x07\x63\x65ll_id\x18\x03 \x01(\t\x12\'\n\x05kinds\x18\x04 \x03(\x0e\x32\x18.diegod.v1.DiskPart.Kind\"7\n\x0fPruneDisksReply\x12$\n\x05\x63\x65lls\x18\x01 \x03(\x0b\x32\x15.diegod.v1.PrunedDisk\"V\n\nPrunedDisk\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\r\n\x05\x65rror\x18\x02 \x01(\t\x12\x18\n\x0b\x66reed_bytes\x18\x03 \x01(\x04H\x00\x88\x01\x01\x42\x0e\n\x0c_freed_bytes2\x99\x01\n\x0b\x44iskService\x12G\n\x07Measure\x12\x1e.diegod.v1.MeasureDisksRequest\x1a\x1c.diegod.v1.MeasureDisksReply\x12\x41\n\x05Prune\x12\x1c.diegod.v1.PruneDisksRequest\x1a\x1a.diegod.v1.PruneDisksReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14\x64iegod/v1/disk.proto\x12\tdiegod.v1\"&\n\x13MeasureDisksRequest\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\"7\n\x11MeasureDisksReply\x12\"\n\x05\x63\x65lls\x18\x01 \x03(\x0b\x32\x13.diegod.v1.CellDisk\"\x9a\x02\n\x08\x43\x65llDisk\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\r\n\x05\x65rror\x18\x02 \x01(\t\x12\x17\n\nsize_bytes\x18\x03 \x01(\x04H\x00\x88\x01\x01\x12\x17\n\nfree_bytes\x18\x04 \x01(\x04H\x01\x88\x01\x01\x12\x1b\n\x0ereserved_bytes\x18\x05 \x01(\x04H\x02\x88\x01\x01\x12\x1c\n\x0fremainder_bytes\x18\x06 \x01(\x04H\x03\x88\x01\x01\x12\"\n\x05parts\x18\x07 \x03(\x0b\x32\x13.diegod.v1.DiskPart\x12\x18\n\x10unreadable_paths\x18\x08 \x01(\rB\r\n\x0b_size_bytesB\r\n\x0b_free_bytesB\x11\n\x0f_reserved_bytesB\x12\n\x10_remainder_bytes\"\xfa\x02\n\x08\x44iskPart\x12&\n\x04kind\x18\x01 \x01(\x0e\x32\x18.diegod.v1.DiskPart.Kind\x12\x12\n\nsize_bytes\x18\x02 \x01(\x04\x12\x19\n\x11reclaimable_bytes\x18\x03 \x01(\x04\x12\x17\n\x0f\x65lsewhere_bytes\x18\x04 \x01(\x04\x12\x0e\n\x06volume\x18\x05 \x01(\t\x12\x14\n\x0cset_aside_id\x18\x06 \x01(\t\x12\x12\n\ndeleted_id\x18\x08 \x01(\x04\x12\x0c\n\x04path\x18\x07 \x01(\t\"\xb5\x01\n\x04Kind\x12\t\n\x05OTHER\x10\x00\x12\n\n\x06IMAGES\x10\x01\x12\x0c\n\x08RELEASES\x10\x02\x12\x10\n\x0c\x42UILD_CACHES\x10\x03\x12\x08\n\x04LOGS\x10\x04\x12\x0b\n\x07VOLUMES\x10\x05\x12\x0f\n\x0bVOLUME_POOL\x10\x06\x12\x15\n\x11SET_ASIDE_VOLUMES\x10\x07\x12\x14\n\x10SET_ASIDE_IMAGES\x10\x08\x12\x0e\n\nCONTAINERS\x10\t\x12\x11\n\rLOCAL_BACKUPS\x10\n\"p\n\x11PruneDisksRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05\x63\x61use\x18\x02 \x01(\t\x12\x0f\n\x07\x63\x65ll_id\x18\x03 \x01(\t\x12\'\n\x05kinds\x18\x04 \x03(\x0e\x32\x18.diegod.v1.DiskPart.Kind\"7\n\x0fPruneDisksReply\x12$\n\x05\x63\x65lls\x18\x01 \x03(\x0b\x32\x15.diegod.v1.PrunedDisk\"V\n\nPrunedDisk\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\r\n\x05\x65rror\x18\x02 \x01(\t\x12\x18\n\x0b\x66reed_bytes\x18\x03 \x01(\x04H\x00\x88\x01\x01\x42\x0e\n\x0c_freed_bytes2\x99\x01\n\x0b\x44iskService\x12G\n\x07Measure\x12\x1e.diegod.v1.MeasureDisksRequest\x1a\x1c.diegod.v1.MeasureDisksReply\x12\x41\n\x05Prune\x12\x1c.diegod.v1.PruneDisksRequest\x1a\x1a.diegod.v1.PruneDisksReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -39,15 +39,15 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CELLDISK']._serialized_start=133
   _globals['_CELLDISK']._serialized_end=415
   _globals['_DISKPART']._serialized_start=418
-  _globals['_DISKPART']._serialized_end=776
-  _globals['_DISKPART_KIND']._serialized_start=595
-  _globals['_DISKPART_KIND']._serialized_end=776
-  _globals['_PRUNEDISKSREQUEST']._serialized_start=778
-  _globals['_PRUNEDISKSREQUEST']._serialized_end=890
-  _globals['_PRUNEDISKSREPLY']._serialized_start=892
-  _globals['_PRUNEDISKSREPLY']._serialized_end=947
-  _globals['_PRUNEDDISK']._serialized_start=949
-  _globals['_PRUNEDDISK']._serialized_end=1035
-  _globals['_DISKSERVICE']._serialized_start=1038
-  _globals['_DISKSERVICE']._serialized_end=1191
+  _globals['_DISKPART']._serialized_end=796
+  _globals['_DISKPART_KIND']._serialized_start=615
+  _globals['_DISKPART_KIND']._serialized_end=796
+  _globals['_PRUNEDISKSREQUEST']._serialized_start=798
+  _globals['_PRUNEDISKSREQUEST']._serialized_end=910
+  _globals['_PRUNEDISKSREPLY']._serialized_start=912
+  _globals['_PRUNEDISKSREPLY']._serialized_end=967
+  _globals['_PRUNEDDISK']._serialized_start=969
+  _globals['_PRUNEDDISK']._serialized_end=1055
+  _globals['_DISKSERVICE']._serialized_start=1058
+  _globals['_DISKSERVICE']._serialized_end=1211
 # @@protoc_insertion_point(module_scope)

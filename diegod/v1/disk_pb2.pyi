@@ -145,7 +145,7 @@ class DiskPart(_message.Message):
         VOLUME_POOL: DiskPart._Kind.ValueType  # 6
         """The file that holds the replicated volumes"""
         SET_ASIDE_VOLUMES: DiskPart._Kind.ValueType  # 7
-        """Data of volumes that a failover or a restore has replaced"""
+        """Data of volumes that was removed, or that a failover or a restore has replaced"""
         SET_ASIDE_IMAGES: DiskPart._Kind.ValueType  # 8
         """Images that a restored cluster does not list"""
         CONTAINERS: DiskPart._Kind.ValueType  # 9
@@ -167,7 +167,7 @@ class DiskPart(_message.Message):
     VOLUME_POOL: DiskPart.Kind.ValueType  # 6
     """The file that holds the replicated volumes"""
     SET_ASIDE_VOLUMES: DiskPart.Kind.ValueType  # 7
-    """Data of volumes that a failover or a restore has replaced"""
+    """Data of volumes that was removed, or that a failover or a restore has replaced"""
     SET_ASIDE_IMAGES: DiskPart.Kind.ValueType  # 8
     """Images that a restored cluster does not list"""
     CONTAINERS: DiskPart.Kind.ValueType  # 9
@@ -181,6 +181,7 @@ class DiskPart(_message.Message):
     ELSEWHERE_BYTES_FIELD_NUMBER: _builtins.int
     VOLUME_FIELD_NUMBER: _builtins.int
     SET_ASIDE_ID_FIELD_NUMBER: _builtins.int
+    DELETED_ID_FIELD_NUMBER: _builtins.int
     PATH_FIELD_NUMBER: _builtins.int
     kind: Global___DiskPart.Kind.ValueType
     size_bytes: _builtins.int
@@ -192,6 +193,8 @@ class DiskPart(_message.Message):
     """Set if the part is the data of one volume"""
     set_aside_id: _builtins.str
     """With `volume`: the ID of data that a failover has set aside"""
+    deleted_id: _builtins.int
+    """With `volume`: the ID of removed or replaced data"""
     path: _builtins.str
     """The location of a volume's data that the cluster has no record of"""
     def __init__(
@@ -203,11 +206,12 @@ class DiskPart(_message.Message):
         elsewhere_bytes: _builtins.int = ...,
         volume: _builtins.str = ...,
         set_aside_id: _builtins.str = ...,
+        deleted_id: _builtins.int = ...,
         path: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["elsewhere_bytes", b"elsewhere_bytes", "kind", b"kind", "path", b"path", "reclaimable_bytes", b"reclaimable_bytes", "set_aside_id", b"set_aside_id", "size_bytes", b"size_bytes", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["deleted_id", b"deleted_id", "elsewhere_bytes", b"elsewhere_bytes", "kind", b"kind", "path", b"path", "reclaimable_bytes", b"reclaimable_bytes", "set_aside_id", b"set_aside_id", "size_bytes", b"size_bytes", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -227,7 +231,9 @@ class PruneDisksRequest(_message.Message):
     """Empty: all cells"""
     @_builtins.property
     def kinds(self) -> _containers.RepeatedScalarFieldContainer[Global___DiskPart.Kind.ValueType]:
-        """IMAGES, RELEASES, BUILD_CACHES, LOGS or SET_ASIDE_IMAGES. The first two share files, so each includes the other."""
+        """IMAGES, RELEASES, BUILD_CACHES, LOGS or SET_ASIDE_IMAGES. The first two share files, so each includes the other.
+        For an admin, also SET_ASIDE_VOLUMES: it purges the removed and replaced data that has a copy on these cells.
+        """
 
     def __init__(
         self,

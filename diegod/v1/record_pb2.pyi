@@ -814,6 +814,7 @@ class VolumeRefill(_message.Message):
     PROBLEM_FIELD_NUMBER: _builtins.int
     SOURCE_FIELD_NUMBER: _builtins.int
     SOURCE_INDEX_FIELD_NUMBER: _builtins.int
+    BY_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     """The cell that restores it. Empty: the brain has not chosen one yet"""
     snapshot_id: _builtins.str
@@ -823,12 +824,14 @@ class VolumeRefill(_message.Message):
     new_generation: _builtins.bool
     """Start a new generation, so that retention removes no backup of the old one"""
     replace: _builtins.bool
-    """The old directory is intact, and is deleted after the refill"""
+    """The old directory is intact, and is set aside after the refill"""
     problem: _builtins.str
     """Why the refill has not finished"""
     source: _builtins.str
     """With `snapshot_id`: the volume of the same domain whose backup it is. Empty: this volume"""
     source_index: _builtins.int
+    by: _builtins.str
+    """Who requested it: role/ID. The BBS sets it"""
     def __init__(
         self,
         *,
@@ -840,10 +843,11 @@ class VolumeRefill(_message.Message):
         problem: _builtins.str = ...,
         source: _builtins.str = ...,
         source_index: _builtins.int = ...,
+        by: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "new_generation", b"new_generation", "problem", b"problem", "replace", b"replace", "snapshot_id", b"snapshot_id", "source", b"source", "source_index", b"source_index", "task_guid", b"task_guid"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "cell_id", b"cell_id", "new_generation", b"new_generation", "problem", b"problem", "replace", b"replace", "snapshot_id", b"snapshot_id", "source", b"source", "source_index", b"source_index", "task_guid", b"task_guid"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -11,6 +11,7 @@ from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf import timestamp_pb2 as _timestamp_pb2
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -131,6 +132,7 @@ class ListVolumesRequest(_message.Message):
     WITH_MOVES_FIELD_NUMBER: _builtins.int
     WITH_LAG_FIELD_NUMBER: _builtins.int
     WITH_DATABASES_FIELD_NUMBER: _builtins.int
+    WITH_DELETED_FIELD_NUMBER: _builtins.int
     stale: _builtins.bool
     with_moves: _builtins.bool
     """Fill in VolumeStatus.moves, which needs a call to each cell that is copying"""
@@ -138,6 +140,8 @@ class ListVolumesRequest(_message.Message):
     """Fill in VolumeStatus.replication, which needs a call to each cell with a primary"""
     with_databases: _builtins.bool
     """Fill in VolumeStatus.database, which needs a call to each cell with a database"""
+    with_deleted: _builtins.bool
+    """Fill in `deleted`"""
     def __init__(
         self,
         *,
@@ -145,10 +149,11 @@ class ListVolumesRequest(_message.Message):
         with_moves: _builtins.bool = ...,
         with_lag: _builtins.bool = ...,
         with_databases: _builtins.bool = ...,
+        with_deleted: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["stale", b"stale", "with_databases", b"with_databases", "with_lag", b"with_lag", "with_moves", b"with_moves"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["stale", b"stale", "with_databases", b"with_databases", "with_deleted", b"with_deleted", "with_lag", b"with_lag", "with_moves", b"with_moves"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -160,18 +165,24 @@ class ListVolumesReply(_message.Message):
 
     VOLUMES_FIELD_NUMBER: _builtins.int
     REVISION_FIELD_NUMBER: _builtins.int
+    DELETED_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     @_builtins.property
     def volumes(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeStatus]: ...
+    @_builtins.property
+    def deleted(self) -> _containers.RepeatedCompositeFieldContainer[Global___DeletedData]:
+        """Oldest first. The data of other users' domains is omitted"""
+
     def __init__(
         self,
         *,
         volumes: _abc.Iterable[Global___VolumeStatus] | None = ...,
         revision: _builtins.int = ...,
+        deleted: _abc.Iterable[Global___DeletedData] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["revision", b"revision", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["deleted", b"deleted", "revision", b"revision", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -541,6 +552,209 @@ class DiscardSetAsideReply(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___DiscardSetAsideReply: _TypeAlias = DiscardSetAsideReply  # noqa: Y015
+
+@_typing.final
+class UndeleteVolumeRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    DELETED_NAME_FIELD_NUMBER: _builtins.int
+    ID_FIELD_NUMBER: _builtins.int
+    NEW_NAME_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    cause: _builtins.str
+    domain: _builtins.str
+    """Empty: "default" """
+    deleted_name: _builtins.str
+    """The volume's name when its data was set aside"""
+    id: _builtins.int
+    """The `id` of the DeletedData"""
+    new_name: _builtins.str
+    """Empty: `deleted_name`"""
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        cause: _builtins.str = ...,
+        domain: _builtins.str = ...,
+        deleted_name: _builtins.str = ...,
+        id: _builtins.int = ...,
+        new_name: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "deleted_name", b"deleted_name", "domain", b"domain", "id", b"id", "new_name", b"new_name", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___UndeleteVolumeRequest: _TypeAlias = UndeleteVolumeRequest  # noqa: Y015
+
+@_typing.final
+class UndeleteVolumeReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    VOLUME_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def volume(self) -> _record_pb2.Volume: ...
+    def __init__(
+        self,
+        *,
+        volume: _record_pb2.Volume | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___UndeleteVolumeReply: _TypeAlias = UndeleteVolumeReply  # noqa: Y015
+
+@_typing.final
+class PurgeDeletedDataRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    ID_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    cause: _builtins.str
+    name: _builtins.str
+    id: _builtins.int
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        cause: _builtins.str = ...,
+        name: _builtins.str = ...,
+        id: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "id", b"id", "name", b"name", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PurgeDeletedDataRequest: _TypeAlias = PurgeDeletedDataRequest  # noqa: Y015
+
+@_typing.final
+class PurgeDeletedDataReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REVISION_FIELD_NUMBER: _builtins.int
+    revision: _builtins.int
+    def __init__(
+        self,
+        *,
+        revision: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["revision", b"revision"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PurgeDeletedDataReply: _TypeAlias = PurgeDeletedDataReply  # noqa: Y015
+
+@_typing.final
+class DeletedData(_message.Message):
+    """Data that a user has removed or replaced. Its files stay in place for a week, so that it can be undeleted."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    class _Kind:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _KindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[DeletedData._Kind.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        VOLUME: DeletedData._Kind.ValueType  # 0
+        DIRECTORY: DeletedData._Kind.ValueType  # 1
+        DATABASE: DeletedData._Kind.ValueType  # 2
+
+    class Kind(_Kind, metaclass=_KindEnumTypeWrapper):
+        """VOLUME: it was removed. DIRECTORY: a restore or an undelete has replaced it. DATABASE: the volume and the
+        secret of a database were removed.
+        """
+
+    VOLUME: DeletedData.Kind.ValueType  # 0
+    DIRECTORY: DeletedData.Kind.ValueType  # 1
+    DATABASE: DeletedData.Kind.ValueType  # 2
+
+    ID_FIELD_NUMBER: _builtins.int
+    KIND_FIELD_NUMBER: _builtins.int
+    VOLUME_FIELD_NUMBER: _builtins.int
+    DATABASE_FIELD_NUMBER: _builtins.int
+    SINCE_FIELD_NUMBER: _builtins.int
+    BY_FIELD_NUMBER: _builtins.int
+    EXPIRES_AT_FIELD_NUMBER: _builtins.int
+    COPIES_FIELD_NUMBER: _builtins.int
+    PURGING_FIELD_NUMBER: _builtins.int
+    IS_PURGED_FIELD_NUMBER: _builtins.int
+    PURGED_AT_FIELD_NUMBER: _builtins.int
+    PURGED_BY_FIELD_NUMBER: _builtins.int
+    REVISION_FIELD_NUMBER: _builtins.int
+    id: _builtins.int
+    """The revision that set it aside"""
+    kind: Global___DeletedData.Kind.ValueType
+    by: _builtins.str
+    """Who removed or replaced it: role/ID"""
+    is_purged: _builtins.bool
+    """It can no longer be undeleted"""
+    purged_by: _builtins.str
+    """With `purged_at`: an admin, or a cell whose disk was full, as role/ID"""
+    revision: _builtins.int
+    """The revision that set `expires_at`"""
+    @_builtins.property
+    def volume(self) -> _record_pb2.Volume:
+        """As it was then. For DIRECTORY, it has only that directory"""
+
+    @_builtins.property
+    def database(self) -> _database_pb2.Database:
+        """For DATABASE: its options and its image"""
+
+    @_builtins.property
+    def since(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def expires_at(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def copies(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.VolumeFolder]:
+        """The directories and replicas that cells retain, and delete when it expires"""
+
+    @_builtins.property
+    def purging(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.VolumeFolder]:
+        """Those that cells must delete now"""
+
+    @_builtins.property
+    def purged_at(self) -> _timestamp_pb2.Timestamp:
+        """When some of it was last deleted before its time"""
+
+    def __init__(
+        self,
+        *,
+        id: _builtins.int = ...,
+        kind: Global___DeletedData.Kind.ValueType = ...,
+        volume: _record_pb2.Volume | None = ...,
+        database: _database_pb2.Database | None = ...,
+        since: _timestamp_pb2.Timestamp | None = ...,
+        by: _builtins.str = ...,
+        expires_at: _timestamp_pb2.Timestamp | None = ...,
+        copies: _abc.Iterable[_record_pb2.VolumeFolder] | None = ...,
+        purging: _abc.Iterable[_record_pb2.VolumeFolder] | None = ...,
+        is_purged: _builtins.bool = ...,
+        purged_at: _timestamp_pb2.Timestamp | None = ...,
+        purged_by: _builtins.str = ...,
+        revision: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["database", b"database", "expires_at", b"expires_at", "purged_at", b"purged_at", "since", b"since", "volume", b"volume"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "copies", b"copies", "database", b"database", "expires_at", b"expires_at", "id", b"id", "is_purged", b"is_purged", "kind", b"kind", "purged_at", b"purged_at", "purged_by", b"purged_by", "purging", b"purging", "revision", b"revision", "since", b"since", "volume", b"volume"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DeletedData: _TypeAlias = DeletedData  # noqa: Y015
 
 @_typing.final
 class ListVolumeBackupsRequest(_message.Message):

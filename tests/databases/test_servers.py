@@ -59,9 +59,16 @@ def test_data_and_passwords_survive_updates_and_a_removal(db):
     assert password(db, "shop") == first
     assert db.sql("shop", "show shared_buffers") == "256MB"
 
-    db.run("rm", "shop", "--delete-data")
+    way_back = db.run("rm", "shop", "--delete-data").err.split("back: diegod db ")[1].split()[:4]
     for kind in (["secret"], ["volume"], ["lrp"], ["task", "schedule"]):
         assert "shop" not in db.cluster.run(*kind, "ls", "-o", "name").out
+
+    db.cluster.run("image", "prune", "-y")
+    db.run("create", "shop", "-m", "128")
+    assert "already exists" in db.attempt(*way_back).err
+    assert "Building" not in db.run(*way_back, "--as", "old").err
+    assert db.sql("old", "select vector_norm(v) from t") == "5"
+    assert (password(db, "old"), db.sql("old", "show shared_buffers")) == (first, "256MB")
 
 
 def test_a_server_rejects_a_volume_that_is_in_use_or_has_another_format(db):

@@ -10,6 +10,7 @@ from tests.mutants.comparing import COMPARING
 from tests.mutants.copies import COPIES
 from tests.mutants.database_operations import DATABASE_OPERATIONS
 from tests.mutants.databases import DATABASES
+from tests.mutants.deleted_data import DELETED_DATA
 from tests.mutants.durability import DURABILITY
 from tests.mutants.elections import ELECTIONS
 from tests.mutants.epochs import EPOCHS
@@ -48,6 +49,7 @@ MUTANTS = _by_name(
     *(DURABILITY, MESSAGES, ELECTIONS, MEMBERS, STATE, COMPARING, COPIES, AT_REST, EPOCHS),
     MAINTENANCE,
     REFILLS,
+    DELETED_DATA,
     REPLICATION,
     ARRAYS,
     SCALE,

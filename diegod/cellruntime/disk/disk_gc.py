@@ -1,8 +1,8 @@
 """Frees disk space on a cell: first data that can be downloaded again, then old container logs.
 
-If that is not enough, the cell accepts no new containers and reports why. Data that containers and
-volumes have written is never removed. Does not belong here: the disk limit of one container
-(`disk_watch.py`).
+Local backups follow, and last the volumes that users have deleted. If that is not enough, the cell
+accepts no new containers and reports why. The data of containers and live volumes is never removed.
+Does not belong here: the disk limit of one container (`disk_watch.py`).
 """
 
 import asyncio

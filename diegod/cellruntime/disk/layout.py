@@ -11,8 +11,10 @@ from diegod.cellruntime.disk.measuring import PartPaths
 from diegod.cellruntime.logs.parts import numbered_parts
 from diegod.cellruntime.volumes.btrfs.image import PoolImage
 from diegod.contracts.log_format import LOG_FILE
+from diegod.models.definitions.deleted_data import folder_ids
 from diegod.v1.disk_pb2 import DiskPart
 from diegod.v1.record_pb2 import Volume
+from diegod.v1.volume_pb2 import DeletedData
 
 
 @dataclass(frozen=True)
@@ -53,6 +55,14 @@ class CellLayout:
             yield PartPaths(DiskPart(kind=DiskPart.VOLUME_POOL), [pool])
         yield self._directories(DiskPart.LOCAL_BACKUPS, "volumes/.backup/local")
         yield self._directories(DiskPart.VOLUMES, "volumes")
+
+    def deleted(self, deleted: Iterable[DeletedData]) -> Iterator[PartPaths]:
+        for each in deleted:
+            places = (self.data / "volumes" / x for x in folder_ids([each], self.cell_id))
+            if paths := [place for place in places if (place / "data").exists()]:
+                part = DiskPart(kind=DiskPart.SET_ASIDE_VOLUMES, volume=each.volume.name)
+                part.deleted_id = each.id
+                yield PartPaths(part, paths, True)
 
     def rest(self) -> Iterator[PartPaths]:
         yield self._directories(DiskPart.CONTAINERS, "containers", "builds", *self.backends)

@@ -38,7 +38,11 @@ class CellDiskService:
         return {f"{_SERVICE}/Measure": self.measure, f"{_SERVICE}/Prune": self.prune}
 
     async def measure(self, request: CellDiskRequest, caller: Principal) -> CellDisk:
-        volumes = self.layout.volumes(await self.volumes.list(), self.unused_volumes())
+        listing = await self.volumes.listing()
+        live = (each.volume for each in listing.volumes)
+        volumes = chain(
+            self.layout.deleted(listing.deleted), self.layout.volumes(live, self.unused_volumes())
+        )
         try:
             disk = await self._measure(request, chain(volumes, self.layout.rest()))
             usage = await self.run_blocking(lambda: shutil.disk_usage(self.layout.data))
@@ -53,7 +57,9 @@ class CellDiskService:
     async def prune(self, request: CellDiskRequest, caller: Principal) -> PrunedDisk:
         self.images.imported.note_recorded(request.unused_digests)
         try:
-            parts = (await self._measure(request, ())).parts
+            has_deleted = DiskPart.SET_ASIDE_VOLUMES in request.kinds
+            deleted = (await self.volumes.listing()).deleted if has_deleted else ()
+            parts = (await self._measure(request, self.layout.deleted(deleted))).parts
             if DiskPart.IMAGES in request.kinds:
                 await self.images.prune(request)
             if DiskPart.SET_ASIDE_IMAGES in request.kinds:

@@ -1,5 +1,6 @@
 """Describes the directory of a volume that is mounted into a container, and its sources."""
 
+from collections.abc import Collection
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from pathlib import Path
@@ -32,6 +33,14 @@ class PooledDirectories(Protocol):
 
     def data_of(self, folder_id: str) -> Path | None:
         """Return None unless this cell has the primary."""
+
+    def has_copies(self) -> bool: ...
+
+    def returns_space(self, folder_id: str, deleted: Collection[str]) -> bool:
+        """Whether the pool has this copy, and its file is deleted with the copies in `deleted`."""
+
+    async def delete(self, folder_id: str) -> None:
+        """Delete this cell's copy of a purged directory, if it has one."""
 
     async def create_export(self, folder_id: str, handle: str) -> Path:
         """Return an empty directory that is deleted after the container."""

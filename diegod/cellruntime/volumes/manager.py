@@ -30,13 +30,19 @@ from diegod.cellruntime.core.keys import InstanceKey
 from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.interfaces import RunBlocking
 from diegod.cellruntime.volumes.backup_tasks import is_backup, refilled_volume
+from diegod.cellruntime.volumes.deleted_data import DeletedCopies, DeletedRecords
 from diegod.cellruntime.volumes.drivers import DataNotFoundError, VolumeDrivers
 from diegod.cellruntime.volumes.folders import PooledDirectories, VolumeDirectory
 from diegod.cellruntime.volumes.local import LocalDriver
 from diegod.cellruntime.volumes.markers import Marker, Markers
 from diegod.contracts.backend import BackendError
 from diegod.internal.v1.command_pb2 import TakeVolumeFolder
-from diegod.models.definitions.volume_locations import directory_of, generation_of, recover_command
+from diegod.models.definitions.volume_locations import (
+    UNFILLED,
+    directory_of,
+    generation_of,
+    recover_command,
+)
 from diegod.models.errors import DomainError
 from diegod.specs.volume_backups import RESTORE_DIRECTORY, SWAP_STEPS, VOLUME_PATH
 from diegod.v1.cluster_pb2 import Alarm
@@ -52,7 +58,7 @@ _SAME_SHARE = 0.05
 _log = structlog.get_logger(__name__)
 
 
-class VolumeRecords(Protocol):
+class VolumeRecords(DeletedRecords, Protocol):
     """The BBS's volume records, which this cell reads and updates. Methods raise DomainError."""
 
     async def use(
@@ -110,6 +116,9 @@ class CellVolumes:
         self.drivers = drivers or VolumeDrivers(LocalDriver(folder))
         self._cell_id = cell_id
         self.pooled: PooledDirectories | None = None
+        self.deleted = DeletedCopies(
+            cell_id, self._markers, records, run_blocking, lambda: self.pooled
+        )
         #: The directories that no container was using in the last pass.
         self._idle: set[str] = set()
         self._unmounted: set[str] = set()
@@ -193,10 +202,13 @@ class CellVolumes:
         lacks, as after a restore from a backup. `in_use`: names of volumes.
         """
         markers = await self._run_blocking(lambda: dict(self._markers.all()))
-        if not markers and not self.drivers.any_shared:
+        if not (markers or self.drivers.any_shared or (self.pooled and self.pooled.has_copies())):
             self._unused = {}
             return
-        volumes = {volume.name: volume for volume in await self._records.list()}
+        listing = await self._records.listing()
+        volumes = {each.volume.name: each.volume for each in listing.volumes}
+        await self.deleted.follow(listing, in_use)
+        markers = await self._without_deleted(markers, volumes)
         mounted = {*in_use, *(name for name, volume in volumes.items() if _moves(volume))}
         for folder_id, marker in markers.items():
             await self._release(folder_id, marker, mounted)
@@ -216,6 +228,33 @@ class CellVolumes:
             if volume.removing and volume.shared and volume.name not in in_use:
                 with _log_failure(volume):
                     await self._remove_shared(volume)
+
+    async def _without_deleted(
+        self, markers: Mapping[str, Marker], volumes: Mapping[str, Volume]
+    ) -> dict[str, Marker]:
+        """Handle the directories of removed and undeleted volumes, and return the others."""
+        owners = {x.folder_id: (volume, x) for volume in volumes.values() for x in volume.folders}
+        others = {}
+        for folder_id, marker in markers.items():
+            if folder_id in owners:
+                others[folder_id] = await self._relabelled(marker, *owners[folder_id])
+            elif self.deleted.retains(folder_id):
+                if marker.move and not marker.taken and self._markers.read(folder_id):
+                    taken = _mark_taken(marker)
+                    await self._run_blocking(partial(self._markers.write, folder_id, taken))
+            elif _never_filled(marker, volumes) or self.deleted.is_left_over(folder_id, marker):
+                with _log_failure(Volume(name=marker.volume)):
+                    await self._remove(folder_id, marker)
+            else:
+                others[folder_id] = marker
+        return others
+
+    async def _relabelled(self, marker: Marker, volume: Volume, folder: VolumeFolder) -> Marker:
+        """An undelete can give a directory to a volume with another name."""
+        new = replace(marker, volume=volume.name, volume_id=volume.volume_id, index=folder.index)
+        if new != marker:
+            await self._run_blocking(partial(self._markers.write, folder.folder_id, new))
+        return new
 
     async def _is_unused(self, folder_id: str, marker: Marker, volume: Volume) -> bool:
         if marker.driver or not marker.begun or (marker.move and not marker.taken):
@@ -434,6 +473,7 @@ class CellVolumes:
             known = directory_of(volume, index)
         if known is None:
             raise BackendError(f"volume {name} was removed while it was being set up")
+        self.deleted.note_use(known.folder_id)
         if volume.shared:
             return await self._open_shared_directory(known, marker, domain)
         if self.pooled is not None and await self.pooled.has(known):
@@ -528,6 +568,12 @@ def _is_abandoned(folder_id: str, marker: Marker, volume: Volume) -> bool:
     is_same_data = folder_id in (known.folder_id, known.copied_from)
     is_copy = marker.copied_from == known.folder_id
     return marker.begun and was_given_up and not (is_same_data or is_copy)
+
+
+def _never_filled(marker: Marker, volumes: Mapping[str, Volume]) -> bool:
+    """Whether this is the unfinished first refill of a volume that was removed meanwhile."""
+    is_removed = volumes.get(marker.volume, Volume()).volume_id != marker.volume_id
+    return is_removed and marker.copied_from == UNFILLED and not marker.taken
 
 
 def _moves(volume: Volume) -> bool:

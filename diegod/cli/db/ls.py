@@ -4,20 +4,29 @@ from diegod.cli.db.group import NameArgument, app
 from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import DomainOption, verb
+from diegod.models.definitions.deleted_data import way_back
+
+_TABLES = (Output.TABLE, Output.WIDE)
 
 
 @verb(app, "ls", aliases=["list"])
 async def ls(session: Session, domain: DomainOption = None) -> None:
     """List databases.
 
-    The list includes removed databases whose data is retained.
+    The list includes removed databases whose data is retained. A note names each database that
+    `db undelete` can bring back.
     """
     from diegod.deploy.databases.inspection import list_summaries
     from diegod.views.databases import database_view
 
     async with session.client() as client:
         rows = await list_summaries(client, session.domain(domain))
+        deleted = await client.volumes.deleted() if session.output in _TABLES else ()
     print_rows(session, database_view(session.clock.wall()), rows)
+    for each in deleted:
+        is_listed = each.database.name and session.domain(domain) in ("", each.database.domain)
+        if is_listed and not each.is_purged:
+            session.say(way_back(each, session.time_zone))
 
 
 @verb(app, "show", finds_names=True)
@@ -33,7 +42,7 @@ async def show(session: Session, name: NameArgument) -> None:
 
     async with session.client() as client:
         summary = await show_database(client, name, with_queries=True)
-    if session.output in (Output.TABLE, Output.WIDE):
+    if session.output in _TABLES:
         print_fields(database_fields(summary, session.clock.wall()))
     else:
         print_row(session, database_view(session.clock.wall()), summary)

@@ -21,6 +21,7 @@ from diegod.cli.volume.replication_flags import (
 )
 from diegod.deploy.lookup.replica_cells import read_presence
 from diegod.deploy.volumes.lookup import find
+from diegod.models.definitions.deleted_data import way_back
 from diegod.models.definitions.volume_locations import (
     LOCAL,
     generation_of,
@@ -36,6 +37,7 @@ from diegod.specs.volume_backups import schedule_name
 from diegod.status.replicas import IsPresent, copies_text, lag_summary, used_mb
 from diegod.v1.record_pb2 import TaskSchedule, Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
+from diegod.views.deleted_data import deleted_view
 from diegod.views.records import since
 from diegod.views.tables import Column, RecordView
 
@@ -250,16 +252,28 @@ def _option(text: str) -> tuple[str, str]:
 
 
 @verb(app, "ls", aliases=["list"])
-async def ls(session: Session) -> None:
+async def ls(
+    session: Session,
+    deleted: Annotated[
+        bool,
+        typer.Option("--deleted", help="List the removed and replaced data of the last week."),
+    ] = False,
+) -> None:
     """List volumes, their cells and the workloads that use them.
 
     For a replicated volume, COPIES shows the current and the desired number of copies, and LAG
     shows how far its slowest replica is behind the primary.
     """
     async with session.client() as client:
+        set_aside = await client.volumes.deleted()
+        if deleted:
+            print_rows(session, deleted_view(session.clock.wall()), set_aside)
+            return
         volumes = await client.volumes.list(with_lag=True)
         is_present = await read_presence(client, volumes)
     print_rows(session, volume_view(is_present), volumes)
+    if session.output in (Output.TABLE, Output.WIDE) and not all(x.is_purged for x in set_aside):
+        session.say("deleted data is set aside. To list it: diegod volume ls --deleted")
 
 
 @verb(app, "show")
@@ -273,6 +287,7 @@ async def show(session: Session, name: NameArgument) -> None:
             return
         schedules = await client.schedules.list(domain=status.volume.domain)
         is_present = await read_presence(client, [status])
+        deleted = [each for each in await client.volumes.deleted() if not each.is_purged]
     volume = status.volume
     fields = [
         ("volume", volume.name),
@@ -298,6 +313,8 @@ async def show(session: Session, name: NameArgument) -> None:
         fields += _offsite_fields(folder, now)
     fields += _local_fields(status, now)
     fields += set_aside_fields(volume, now)
+    earlier = (each for each in deleted if each.volume.name == volume.name)
+    fields += [("deleted", way_back(each, session.time_zone)) for each in earlier]
     names = {schedule_name(volume.name, folder.index) for folder in volume.folders}
     fields += [("backups", _backups(each, now)) for each in schedules if each.name in names]
     print_fields(fields)

@@ -1,4 +1,4 @@
-"""`diegod volume rm`: deletes a volume, or accepts the loss of its data."""
+"""`diegod volume rm|undelete`: removes a volume or accepts its loss, and brings it back."""
 
 from typing import TYPE_CHECKING, Annotated
 
@@ -10,8 +10,9 @@ from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume.group import NameArgument, app
-from diegod.cli.volume.records import volume_view
+from diegod.cli.volume.records import print_volume, volume_view
 from diegod.deploy.volumes.lookup import find, paused_backups
+from diegod.deploy.volumes.undeletion import report_way_back, undelete_volume
 from diegod.models.definitions.volume_locations import intact_directories
 from diegod.status.replicas import complete_replicas, failover_command
 from diegod.v1.volume_pb2 import VolumeStatus
@@ -44,9 +45,10 @@ async def rm(
     ] = None,
     yes: YesOption = False,
 ) -> int:
-    """Remove a volume and delete its data.
+    """Remove a volume, and delete its data after a week.
 
-    On a terminal, the command asks for confirmation.
+    Until then, `diegod volume undelete` brings it back. The data of a preview, or of a volume with
+    a driver, is deleted at once. On a terminal, the command asks for confirmation.
     """
     if index is not None and not accept_loss:
         raise CliError(
@@ -72,6 +74,43 @@ async def rm(
     if session.output not in (Output.TABLE, Output.WIDE):
         print_row(session, volume_view(), status)
     return 0
+
+
+@verb(app, "undelete")
+async def undelete(
+    session: Session,
+    name: NameArgument,
+    new_name: Annotated[
+        str, typer.Option("--as", metavar="NEW", help="Name that it gets (default: NAME).")
+    ] = "",
+    deleted_id: Annotated[
+        int,
+        typer.Option(
+            "--id",
+            metavar="ID",
+            min=0,
+            show_default=False,
+            help="ID from `volume ls --deleted` (default: the newest with this name).",
+        ),
+    ] = 0,
+) -> None:
+    """Bring back data that was removed or replaced this week.
+
+    It undoes `volume rm`, `compose down -v` or `volume restore`. After a restore, the replaced data
+    takes the place of the present data, which is set aside in turn. That needs the volume's
+    workloads stopped. With --as, the data becomes a new volume instead.
+
+    Examples:
+        # Undo the last removal or restore of a volume
+        diegod volume undelete data
+        # Read the old files next to the present ones
+        diegod volume undelete data --as data-old
+    """
+    async with session.client() as client:
+        volume = await undelete_volume(client, name, new_name=new_name, deleted_id=deleted_id)
+        session.say(f"volume {volume.name} has the undeleted data")
+        await report_way_back(session, client, volume.name, volume.provenance.revision)
+    print_volume(session, volume)
 
 
 async def _remove(
@@ -100,8 +139,9 @@ async def _remove(
     also = f", including the intact data on {intact}" if intact and status.absent_cells else ""
     if not is_agreed(f"Delete {what}{also}?", yes=yes):
         return False
-    await client.volumes.remove(name, accept_loss=accept_loss, cause=_CAUSE)
+    revision = await client.volumes.remove(name, accept_loss=accept_loss, cause=_CAUSE)
     session.say(f"removed {what}")
+    await report_way_back(session, client, name, revision)
     return True
 
 

@@ -10,7 +10,10 @@ from diegod.deploy.databases.bound_apps import bound_names
 from diegod.deploy.databases.records import StoredDatabase, find_database, missing_engine
 from diegod.deploy.databases.watching import carry_out, require_controller
 from diegod.deploy.lookup.workloads import caller_domain, or_none
+from diegod.deploy.volumes.undeletion import report_way_back
 from diegod.engines.registry import engine_named, engine_of, installed_engines, why_missing
+from diegod.models.databases.names import volume_name
+from diegod.models.definitions.deleted_data import newest
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.databases.configuration import valid_configuration
@@ -195,4 +198,32 @@ async def remove_database(
         delete_data=delete_data,
         expected_revision=expected_revision,
     )
-    await carry_out(caller, client, name, request)
+    operation = await carry_out(caller, client, name, request)
+    if delete_data:
+        await report_way_back(caller, client, volume_name(request.domain, name), operation.id)
+
+
+async def undelete_database(
+    caller: Caller, client: "Client", name: str, *, new_name: str = "", deleted_id: int = 0
+) -> StoredDatabase:
+    """Bring back a deleted database, by default the newest with this name, and start it."""
+    await require_controller(client)
+    domain, new_name = caller_domain(client), new_name or name
+    candidates = (
+        each
+        for each in await client.volumes.deleted()
+        if (each.database.domain, each.database.name) == (domain, name)
+    )
+    deleted = newest(candidates, f"database {name}", deleted_id)
+    if (engine := engine_of(deleted.database)) is None:
+        raise missing_engine(deleted.database)
+    request = api.UndeleteDatabaseRequest(
+        cause="diegod db undelete",
+        plugin=description_of(engine, deleted.database.memory_mb) if engine.tools else None,
+        domain=domain,
+        name=new_name,
+        deleted_name=name,
+        id=deleted.id,
+    )
+    await carry_out(caller, client, new_name, request)
+    return await find_database(client, new_name)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from diegod.deploy.caller import Caller
 from diegod.deploy.events import DocumentStored
 from diegod.deploy.lookup.replica_cells import replication_warning
+from diegod.deploy.volumes.undeletion import report_way_back
 from diegod.deploy.waiting.volume_conversion import wait_for_conversion
 from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.errors import DomainError, Reason
@@ -117,12 +118,13 @@ async def store_volume(caller: Caller, client: "Client", new: VolumeDefinition, 
 async def remove_volumes(
     caller: Caller, client: "Client", names: Sequence[str], cause: str
 ) -> list[str]:
-    """Wait until the cells have deleted the data, which frees the names. Return the problems."""
+    """Wait until the names are free, and return the problems."""
     problems, deleted = [], []
     for name in names:
         try:
-            await client.volumes.remove(name, cause=cause)
-            deleted.append(name)
+            revision = await client.volumes.remove(name, cause=cause)
+            if not await report_way_back(caller, client, name, revision):
+                deleted.append(name)
         except DomainError as error:
             if error.reason is Reason.RESOURCE_CONFLICT:
                 problems.append(f"{error.message}. See diegod volume rm --help")

@@ -12,6 +12,7 @@ from diegod.deploy.volumes import listing, lookup, repositories
 from diegod.deploy.volumes.listing import VolumeBackupSummary
 from diegod.deploy.volumes.lookup import conflict
 from diegod.deploy.volumes.refills import request_refill, wait_for_refill
+from diegod.deploy.volumes.undeletion import report_way_back
 from diegod.models.databases.names import short_command
 from diegod.models.databases.records import name_in
 from diegod.models.definitions import volume_locations as locations
@@ -171,18 +172,22 @@ class VolumeRestore:
         if way_back:
             flag = f" --index {index}" if index else ""
             caller.note(f"To get the replaced files back within a week: {way_back}{flag}")
+        await report_way_back(caller, self.client, volume.name, volume.provenance.revision + 1)
         for name in await lookup.paused_backups(self.client, volume, index):
             resume = f"diegod task schedule resume {name}"
             caller.note(f"the volume's backups are paused. To resume them: {resume}")
 
     async def _protect_files(self, status: VolumeStatus, backup: VolumeBackupSummary) -> str:
-        """Return the command that undoes the restore. If there is none, ask for confirmation."""
+        """Back up files that are not set aside, and return the command that restores them.
+
+        If there can be no copy, ask for confirmation.
+        """
         volume, index = status.volume, self.options.index
         if (folder := _filled_directory(volume, index)) is None:
             return ""
         is_capable = folder.cell_id in await _capable_cells(self.client)
         if is_capable and not (backup.path or volume.driver or volume.disposable):
-            return f"diegod volume undelete {volume.name}"
+            return ""  # the BBS sets the directory aside
         if backup.path and status.gets_local_backups:
             try:
                 taken = await listing.back_up(self.client, status, index)

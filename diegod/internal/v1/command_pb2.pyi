@@ -19,6 +19,7 @@ from diegod.v1 import registry_pb2 as _registry_pb2
 from diegod.v1 import secret_pb2 as _secret_pb2
 from diegod.v1 import task_pb2 as _task_pb2
 from diegod.v1 import user_pb2 as _user_pb2
+from diegod.v1 import volume_pb2 as _volume_pb2
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf import timestamp_pb2 as _timestamp_pb2
@@ -3339,6 +3340,160 @@ class DiscardSetAside(_message.Message):
 Global___DiscardSetAside: _TypeAlias = DiscardSetAside  # noqa: Y015
 
 @_typing.final
+class StoredDeletedData(_message.Message):
+    """Removed or replaced data. Not a watched row."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class SecretValuesEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.bytes
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.bytes = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    DATA_FIELD_NUMBER: _builtins.int
+    SECRET_VALUES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def data(self) -> _volume_pb2.DeletedData: ...
+    @_builtins.property
+    def secret_values(self) -> _containers.ScalarMap[_builtins.str, _builtins.bytes]:
+        """Those of a database's secret"""
+
+    def __init__(
+        self,
+        *,
+        data: _volume_pb2.DeletedData | None = ...,
+        secret_values: _abc.Mapping[_builtins.str, _builtins.bytes] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["data", b"data"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["data", b"data", "secret_values", b"secret_values"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___StoredDeletedData: _TypeAlias = StoredDeletedData  # noqa: Y015
+
+@_typing.final
+class UndeleteVolume(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    ID_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NEW_NAME_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    id: _builtins.int
+    domain: _builtins.str
+    new_name: _builtins.str
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        id: _builtins.int = ...,
+        domain: _builtins.str = ...,
+        new_name: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "id", b"id", "name", b"name", "new_name", b"new_name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___UndeleteVolume: _TypeAlias = UndeleteVolume  # noqa: Y015
+
+@_typing.final
+class PurgeDeletedData(_message.Message):
+    """By an admin, or by a cell whose disk is full. A cell purges only its own copy of the directory `folder_id`."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    ID_FIELD_NUMBER: _builtins.int
+    FOLDER_ID_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    id: _builtins.int
+    folder_id: _builtins.str
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        id: _builtins.int = ...,
+        folder_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["folder_id", b"folder_id", "id", b"id", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PurgeDeletedData: _TypeAlias = PurgeDeletedData  # noqa: Y015
+
+@_typing.final
+class DropDeletedCopy(_message.Message):
+    """By a cell: it has deleted its copy of the directory."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    ID_FIELD_NUMBER: _builtins.int
+    FOLDER_ID_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    id: _builtins.int
+    folder_id: _builtins.str
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        id: _builtins.int = ...,
+        folder_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["folder_id", b"folder_id", "id", b"id", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DropDeletedCopy: _TypeAlias = DropDeletedCopy  # noqa: Y015
+
+@_typing.final
+class ExpireDeletedData(_message.Message):
+    """By the leader, at or after `expires_at`."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    ID_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    id: _builtins.int
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        id: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["id", b"id", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ExpireDeletedData: _TypeAlias = ExpireDeletedData  # noqa: Y015
+
+@_typing.final
 class PlanReplication(_message.Message):
     """By the brain: one step for a replicated directory."""
 
@@ -4186,6 +4341,10 @@ class Command(_message.Message):
     OFFER_PROMOTION_FIELD_NUMBER: _builtins.int
     REPORT_SET_ASIDE_FIELD_NUMBER: _builtins.int
     REPORT_LOCAL_BACKUPS_FIELD_NUMBER: _builtins.int
+    UNDELETE_VOLUME_FIELD_NUMBER: _builtins.int
+    PURGE_DELETED_DATA_FIELD_NUMBER: _builtins.int
+    DROP_DELETED_COPY_FIELD_NUMBER: _builtins.int
+    EXPIRE_DELETED_DATA_FIELD_NUMBER: _builtins.int
     by: _builtins.str
     """Set by the API server from the certificate, never by the caller"""
     credential_id: _builtins.str
@@ -4479,6 +4638,14 @@ class Command(_message.Message):
     def report_set_aside(self) -> Global___ReportSetAside: ...
     @_builtins.property
     def report_local_backups(self) -> Global___ReportLocalBackups: ...
+    @_builtins.property
+    def undelete_volume(self) -> Global___UndeleteVolume: ...
+    @_builtins.property
+    def purge_deleted_data(self) -> Global___PurgeDeletedData: ...
+    @_builtins.property
+    def drop_deleted_copy(self) -> Global___DropDeletedCopy: ...
+    @_builtins.property
+    def expire_deleted_data(self) -> Global___ExpireDeletedData: ...
     def __init__(
         self,
         *,
@@ -4629,12 +4796,16 @@ class Command(_message.Message):
         offer_promotion: Global___OfferPromotion | None = ...,
         report_set_aside: Global___ReportSetAside | None = ...,
         report_local_backups: Global___ReportLocalBackups | None = ...,
+        undelete_volume: Global___UndeleteVolume | None = ...,
+        purge_deleted_data: Global___PurgeDeletedData | None = ...,
+        drop_deleted_copy: Global___DropDeletedCopy | None = ...,
+        expire_deleted_data: Global___ExpireDeletedData | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["accept_volume_loss", b"accept_volume_loss", "acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "database_step", b"database_step", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "discard_set_aside", b"discard_set_aside", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "extend_array", b"extend_array", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "move_routes", b"move_routes", "move_volume", b"move_volume", "offer_promotion", b"offer_promotion", "place_instance", b"place_instance", "place_task", b"place_task", "plan_replication", b"plan_replication", "port_forward", b"port_forward", "raise_format", b"raise_format", "reconcile_array", b"reconcile_array", "record_certificate", b"record_certificate", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_local_backups", b"report_local_backups", "report_primary", b"report_primary", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_repository", b"report_repository", "report_set_aside", b"report_set_aside", "report_volume_backup", b"report_volume_backup", "report_withdrawal", b"report_withdrawal", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_all", b"revoke_all", "revoke_credential", b"revoke_credential", "run_backup", b"run_backup", "save_authority", b"save_authority", "save_database_operation", b"save_database_operation", "save_git_connection", b"save_git_connection", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "settle_release", b"settle_release", "sign_in", b"sign_in", "skip_slots", b"skip_slots", "start_database_operation", b"start_database_operation", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "update_database", b"update_database", "update_volume", b"update_volume", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["accept_volume_loss", b"accept_volume_loss", "acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "database_step", b"database_step", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "discard_set_aside", b"discard_set_aside", "drop_deleted_copy", b"drop_deleted_copy", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_deleted_data", b"expire_deleted_data", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "extend_array", b"extend_array", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "move_routes", b"move_routes", "move_volume", b"move_volume", "offer_promotion", b"offer_promotion", "place_instance", b"place_instance", "place_task", b"place_task", "plan_replication", b"plan_replication", "port_forward", b"port_forward", "purge_deleted_data", b"purge_deleted_data", "raise_format", b"raise_format", "reconcile_array", b"reconcile_array", "record_certificate", b"record_certificate", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_local_backups", b"report_local_backups", "report_primary", b"report_primary", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_repository", b"report_repository", "report_set_aside", b"report_set_aside", "report_volume_backup", b"report_volume_backup", "report_withdrawal", b"report_withdrawal", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_all", b"revoke_all", "revoke_credential", b"revoke_credential", "run_backup", b"run_backup", "save_authority", b"save_authority", "save_database_operation", b"save_database_operation", "save_git_connection", b"save_git_connection", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "settle_release", b"settle_release", "sign_in", b"sign_in", "skip_slots", b"skip_slots", "start_database_operation", b"start_database_operation", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "undelete_volume", b"undelete_volume", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "update_database", b"update_database", "update_volume", b"update_volume", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["accept_volume_loss", b"accept_volume_loss", "acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "app_lock_token", b"app_lock_token", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "credential_id", b"credential_id", "database_step", b"database_step", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "discard_set_aside", b"discard_set_aside", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "extend_array", b"extend_array", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_routes", b"move_routes", "move_volume", b"move_volume", "offer_promotion", b"offer_promotion", "place_instance", b"place_instance", "place_task", b"place_task", "plan_replication", b"plan_replication", "port_forward", b"port_forward", "raise_format", b"raise_format", "reconcile_array", b"reconcile_array", "record_certificate", b"record_certificate", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_local_backups", b"report_local_backups", "report_primary", b"report_primary", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_repository", b"report_repository", "report_set_aside", b"report_set_aside", "report_volume_backup", b"report_volume_backup", "report_withdrawal", b"report_withdrawal", "request_digest", b"request_digest", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_all", b"revoke_all", "revoke_credential", b"revoke_credential", "run_backup", b"run_backup", "save_authority", b"save_authority", "save_database_operation", b"save_database_operation", "save_git_connection", b"save_git_connection", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "settle_release", b"settle_release", "sign_in", b"sign_in", "skip_slots", b"skip_slots", "start_database_operation", b"start_database_operation", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "update_database", b"update_database", "update_volume", b"update_volume", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accept_volume_loss", b"accept_volume_loss", "acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "app_lock_token", b"app_lock_token", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "credential_id", b"credential_id", "database_step", b"database_step", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "discard_set_aside", b"discard_set_aside", "drop_deleted_copy", b"drop_deleted_copy", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_deleted_data", b"expire_deleted_data", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "extend_array", b"extend_array", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_routes", b"move_routes", "move_volume", b"move_volume", "offer_promotion", b"offer_promotion", "place_instance", b"place_instance", "place_task", b"place_task", "plan_replication", b"plan_replication", "port_forward", b"port_forward", "purge_deleted_data", b"purge_deleted_data", "raise_format", b"raise_format", "reconcile_array", b"reconcile_array", "record_certificate", b"record_certificate", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_local_backups", b"report_local_backups", "report_primary", b"report_primary", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_repository", b"report_repository", "report_set_aside", b"report_set_aside", "report_volume_backup", b"report_volume_backup", "report_withdrawal", b"report_withdrawal", "request_digest", b"request_digest", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_all", b"revoke_all", "revoke_credential", b"revoke_credential", "run_backup", b"run_backup", "save_authority", b"save_authority", "save_database_operation", b"save_database_operation", "save_git_connection", b"save_git_connection", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "settle_release", b"settle_release", "sign_in", b"sign_in", "skip_slots", b"skip_slots", "start_database_operation", b"start_database_operation", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "undelete_volume", b"undelete_volume", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "update_database", b"update_database", "update_volume", b"update_volume", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "extend_array", "reconcile_array", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_maintenance", "set_isolation_default", "review_cell_isolation", "port_forward", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "move_routes", "autoscale_lrp", "lock_app", "renew_app_lock", "unlock_app", "update_app", "add_release", "finish_release", "remove_app", "continue_app_removal", "expire_app_lock", "expire_app", "settle_release", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "recover_volume", "assign_refill", "report_refill", "report_volume_backup", "report_repository", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "set_setting", "unset_setting", "set_up_backups", "turn_off_backups", "export_recovery_file", "confirm_recovery_file", "report_backup", "remove_backups", "run_backup", "save_user", "remove_user", "create_credential", "revoke_credential", "record_certificate", "revoke_all", "sign_in", "save_git_connection", "update_database", "report_withdrawal", "start_database_operation", "save_database_operation", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder", "update_volume", "accept_volume_loss", "discard_set_aside", "plan_replication", "report_primary", "offer_promotion", "report_set_aside", "report_local_backups"]  # noqa: Y015
+    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "extend_array", "reconcile_array", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_maintenance", "set_isolation_default", "review_cell_isolation", "port_forward", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "move_routes", "autoscale_lrp", "lock_app", "renew_app_lock", "unlock_app", "update_app", "add_release", "finish_release", "remove_app", "continue_app_removal", "expire_app_lock", "expire_app", "settle_release", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "recover_volume", "assign_refill", "report_refill", "report_volume_backup", "report_repository", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "set_setting", "unset_setting", "set_up_backups", "turn_off_backups", "export_recovery_file", "confirm_recovery_file", "report_backup", "remove_backups", "run_backup", "save_user", "remove_user", "create_credential", "revoke_credential", "record_certificate", "revoke_all", "sign_in", "save_git_connection", "update_database", "report_withdrawal", "start_database_operation", "save_database_operation", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder", "update_volume", "accept_volume_loss", "discard_set_aside", "plan_replication", "report_primary", "offer_promotion", "report_set_aside", "report_local_backups", "undelete_volume", "purge_deleted_data", "drop_deleted_copy", "expire_deleted_data"]  # noqa: Y015
     _WhichOneofArgType_command: _TypeAlias = _typing.Literal["command", b"command"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_command) -> _WhichOneofReturnType_command | None: ...
 
@@ -4994,6 +5165,7 @@ class StartDatabaseOperation(_message.Message):
     REPLACED_REVISION_FIELD_NUMBER: _builtins.int
     SECRET_FIELD_NUMBER: _builtins.int
     OPTIONS_FIELD_NUMBER: _builtins.int
+    UNDELETE_FIELD_NUMBER: _builtins.int
     record_revision: _builtins.int
     """Of the record that the request was checked against"""
     replaced_revision: _builtins.int
@@ -5010,6 +5182,10 @@ class StartDatabaseOperation(_message.Message):
     def options(self) -> _database_pb2.Database:
         """For a database without data: its sizes, settings and extensions"""
 
+    @_builtins.property
+    def undelete(self) -> Global___UndeleteVolume:
+        """For a deleted database: the volume that it gets back"""
+
     def __init__(
         self,
         *,
@@ -5018,10 +5194,11 @@ class StartDatabaseOperation(_message.Message):
         replaced_revision: _builtins.int = ...,
         secret: Global___SaveSecret | None = ...,
         options: _database_pb2.Database | None = ...,
+        undelete: Global___UndeleteVolume | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["options", b"options", "secret", b"secret", "stored", b"stored"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["options", b"options", "secret", b"secret", "stored", b"stored", "undelete", b"undelete"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["options", b"options", "record_revision", b"record_revision", "replaced_revision", b"replaced_revision", "secret", b"secret", "stored", b"stored"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["options", b"options", "record_revision", b"record_revision", "replaced_revision", b"replaced_revision", "secret", b"secret", "stored", b"stored", "undelete", b"undelete"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

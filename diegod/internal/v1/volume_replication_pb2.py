@@ -27,7 +27,7 @@ from diegod.v1 import volume_pb2 as diegod_dot_v1_dot_volume__pb2
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n+diegod/internal/v1/volume_replication.proto\x12\x12\x64iegod.internal.v1\x1a\x16\x64iegod/v1/record.proto\x1a\x16\x64iegod/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"-\n\x1cListReplicatedVolumesRequest\x12\r\n\x05names\x18\x01 \x03(\t\"\xfa\x01\n\x1aListReplicatedVolumesReply\x12\"\n\x07volumes\x18\x01 \x03(\x0b\x32\x11.diegod.v1.Volume\x12Y\n\x0e\x63\x65ll_addresses\x18\x02 \x03(\x0b\x32\x41.diegod.internal.v1.ListReplicatedVolumesReply.CellAddressesEntry\x12\'\n\x03now\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x1a\x34\n\x12\x43\x65llAddressesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"e\n\x13PullSnapshotRequest\x12\x11\n\tfolder_id\x18\x01 \x01(\t\x12\x12\n\ngeneration\x18\x02 \x01(\x04\x12\'\n\x04\x62\x61se\x18\x03 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\"\xcb\x01\n\x11PullSnapshotReply\x12+\n\x08snapshot\x18\x01 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\x12\x0e\n\x06\x61ge_ms\x18\x02 \x01(\x04\x12\x0c\n\x04\x64\x61ta\x18\x03 \x01(\x0c\x12\x13\n\x0bis_complete\x18\x04 \x01(\x08\x12\x34\n\x07history\x18\x05 \x01(\x0b\x32#.diegod.internal.v1.SnapshotHistory\x12\x14\n\x07used_mb\x18\x06 \x01(\x04H\x00\x88\x01\x01\x42\n\n\x08_used_mb\"D\n\x0fSnapshotHistory\x12\x31\n\x06ranges\x18\x01 \x03(\x0b\x32!.diegod.internal.v1.SnapshotRange\"b\n\rSnapshotRange\x12(\n\x05\x66irst\x18\x01 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\x12\'\n\x04last\x18\x02 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\"\'\n\x12ReadHistoryRequest\x12\x11\n\tfolder_id\x18\x01 \x01(\t\"O\n\x16RenewWriteLeaseRequest\x12\x11\n\tfolder_id\x18\x01 \x01(\t\x12\x12\n\ngeneration\x18\x02 \x01(\x04\x12\x0e\n\x06rootfs\x18\x03 \x03(\t\"\x9e\x01\n\x14RenewWriteLeaseReply\x12\x0f\n\x07granted\x18\x01 \x01(\x08\x12+\n\x08snapshot\x18\x02 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\x12\x0e\n\x06lag_ms\x18\x03 \x01(\x04\x12\x0f\n\x07problem\x18\x04 \x01(\t\x12\x16\n\x0ereceived_bytes\x18\x05 \x01(\x04\x12\x0f\n\x07\x63\x65ll_id\x18\x06 \x01(\t\"\x16\n\x14GetReplicaLagRequest\"\xe2\x01\n\x12GetReplicaLagReply\x12L\n\x0b\x64irectories\x18\x01 \x03(\x0b\x32\x37.diegod.internal.v1.GetReplicaLagReply.DirectoriesEntry\x12\x1a\n\rgrowth_max_mb\x18\x02 \x01(\x04H\x00\x88\x01\x01\x1aP\n\x10\x44irectoriesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12+\n\x05value\x18\x02 \x01(\x0b\x32\x1c.diegod.v1.ReplicationStatus:\x02\x38\x01\x42\x10\n\x0e_growth_max_mb\"\x16\n\x14ListObstaclesRequest\"L\n\x12ListObstaclesReply\x12\x36\n\tobstacles\x18\x01 \x03(\x0b\x32#.diegod.internal.v1.ReplicaObstacle\"E\n\x0fReplicaObstacle\x12\x11\n\tfolder_id\x18\x01 \x01(\t\x12\x0f\n\x07\x63\x65ll_id\x18\x02 \x01(\t\x12\x0e\n\x06reason\x18\x03 \x01(\t2\x83\x01\n\x17ReplicatedVolumeService\x12h\n\x04List\x12\x30.diegod.internal.v1.ListReplicatedVolumesRequest\x1a..diegod.internal.v1.ListReplicatedVolumesReply2y\n\x14\x46\x61iloverCheckService\x12\x61\n\rListObstacles\x12(.diegod.internal.v1.ListObstaclesRequest\x1a&.diegod.internal.v1.ListObstaclesReply2\x8c\x03\n\x14VolumeReplicaService\x12X\n\x04Pull\x12\'.diegod.internal.v1.PullSnapshotRequest\x1a%.diegod.internal.v1.PullSnapshotReply0\x01\x12\x62\n\nRenewLease\x12*.diegod.internal.v1.RenewWriteLeaseRequest\x1a(.diegod.internal.v1.RenewWriteLeaseReply\x12Z\n\x0bReadHistory\x12&.diegod.internal.v1.ReadHistoryRequest\x1a#.diegod.internal.v1.SnapshotHistory\x12Z\n\x06GetLag\x12(.diegod.internal.v1.GetReplicaLagRequest\x1a&.diegod.internal.v1.GetReplicaLagReplyB%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n+diegod/internal/v1/volume_replication.proto\x12\x12\x64iegod.internal.v1\x1a\x16\x64iegod/v1/record.proto\x1a\x16\x64iegod/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"-\n\x1cListReplicatedVolumesRequest\x12\r\n\x05names\x18\x01 \x03(\t\"\x96\x02\n\x1aListReplicatedVolumesReply\x12\"\n\x07volumes\x18\x01 \x03(\x0b\x32\x11.diegod.v1.Volume\x12Y\n\x0e\x63\x65ll_addresses\x18\x02 \x03(\x0b\x32\x41.diegod.internal.v1.ListReplicatedVolumesReply.CellAddressesEntry\x12\'\n\x03now\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x1a\n\x12\x64\x65leted_folder_ids\x18\x04 \x03(\t\x1a\x34\n\x12\x43\x65llAddressesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"e\n\x13PullSnapshotRequest\x12\x11\n\tfolder_id\x18\x01 \x01(\t\x12\x12\n\ngeneration\x18\x02 \x01(\x04\x12\'\n\x04\x62\x61se\x18\x03 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\"\xcb\x01\n\x11PullSnapshotReply\x12+\n\x08snapshot\x18\x01 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\x12\x0e\n\x06\x61ge_ms\x18\x02 \x01(\x04\x12\x0c\n\x04\x64\x61ta\x18\x03 \x01(\x0c\x12\x13\n\x0bis_complete\x18\x04 \x01(\x08\x12\x34\n\x07history\x18\x05 \x01(\x0b\x32#.diegod.internal.v1.SnapshotHistory\x12\x14\n\x07used_mb\x18\x06 \x01(\x04H\x00\x88\x01\x01\x42\n\n\x08_used_mb\"D\n\x0fSnapshotHistory\x12\x31\n\x06ranges\x18\x01 \x03(\x0b\x32!.diegod.internal.v1.SnapshotRange\"b\n\rSnapshotRange\x12(\n\x05\x66irst\x18\x01 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\x12\'\n\x04last\x18\x02 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\"\'\n\x12ReadHistoryRequest\x12\x11\n\tfolder_id\x18\x01 \x01(\t\"O\n\x16RenewWriteLeaseRequest\x12\x11\n\tfolder_id\x18\x01 \x01(\t\x12\x12\n\ngeneration\x18\x02 \x01(\x04\x12\x0e\n\x06rootfs\x18\x03 \x03(\t\"\x9e\x01\n\x14RenewWriteLeaseReply\x12\x0f\n\x07granted\x18\x01 \x01(\x08\x12+\n\x08snapshot\x18\x02 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\x12\x0e\n\x06lag_ms\x18\x03 \x01(\x04\x12\x0f\n\x07problem\x18\x04 \x01(\t\x12\x16\n\x0ereceived_bytes\x18\x05 \x01(\x04\x12\x0f\n\x07\x63\x65ll_id\x18\x06 \x01(\t\"\x16\n\x14GetReplicaLagRequest\"\xe2\x01\n\x12GetReplicaLagReply\x12L\n\x0b\x64irectories\x18\x01 \x03(\x0b\x32\x37.diegod.internal.v1.GetReplicaLagReply.DirectoriesEntry\x12\x1a\n\rgrowth_max_mb\x18\x02 \x01(\x04H\x00\x88\x01\x01\x1aP\n\x10\x44irectoriesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12+\n\x05value\x18\x02 \x01(\x0b\x32\x1c.diegod.v1.ReplicationStatus:\x02\x38\x01\x42\x10\n\x0e_growth_max_mb\"\x16\n\x14ListObstaclesRequest\"L\n\x12ListObstaclesReply\x12\x36\n\tobstacles\x18\x01 \x03(\x0b\x32#.diegod.internal.v1.ReplicaObstacle\"E\n\x0fReplicaObstacle\x12\x11\n\tfolder_id\x18\x01 \x01(\t\x12\x0f\n\x07\x63\x65ll_id\x18\x02 \x01(\t\x12\x0e\n\x06reason\x18\x03 \x01(\t2\x83\x01\n\x17ReplicatedVolumeService\x12h\n\x04List\x12\x30.diegod.internal.v1.ListReplicatedVolumesRequest\x1a..diegod.internal.v1.ListReplicatedVolumesReply2y\n\x14\x46\x61iloverCheckService\x12\x61\n\rListObstacles\x12(.diegod.internal.v1.ListObstaclesRequest\x1a&.diegod.internal.v1.ListObstaclesReply2\x8c\x03\n\x14VolumeReplicaService\x12X\n\x04Pull\x12\'.diegod.internal.v1.PullSnapshotRequest\x1a%.diegod.internal.v1.PullSnapshotReply0\x01\x12\x62\n\nRenewLease\x12*.diegod.internal.v1.RenewWriteLeaseRequest\x1a(.diegod.internal.v1.RenewWriteLeaseReply\x12Z\n\x0bReadHistory\x12&.diegod.internal.v1.ReadHistoryRequest\x1a#.diegod.internal.v1.SnapshotHistory\x12Z\n\x06GetLag\x12(.diegod.internal.v1.GetReplicaLagRequest\x1a&.diegod.internal.v1.GetReplicaLagReplyB%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -42,39 +42,39 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_LISTREPLICATEDVOLUMESREQUEST']._serialized_start=148
   _globals['_LISTREPLICATEDVOLUMESREQUEST']._serialized_end=193
   _globals['_LISTREPLICATEDVOLUMESREPLY']._serialized_start=196
-  _globals['_LISTREPLICATEDVOLUMESREPLY']._serialized_end=446
-  _globals['_LISTREPLICATEDVOLUMESREPLY_CELLADDRESSESENTRY']._serialized_start=394
-  _globals['_LISTREPLICATEDVOLUMESREPLY_CELLADDRESSESENTRY']._serialized_end=446
-  _globals['_PULLSNAPSHOTREQUEST']._serialized_start=448
-  _globals['_PULLSNAPSHOTREQUEST']._serialized_end=549
-  _globals['_PULLSNAPSHOTREPLY']._serialized_start=552
-  _globals['_PULLSNAPSHOTREPLY']._serialized_end=755
-  _globals['_SNAPSHOTHISTORY']._serialized_start=757
-  _globals['_SNAPSHOTHISTORY']._serialized_end=825
-  _globals['_SNAPSHOTRANGE']._serialized_start=827
-  _globals['_SNAPSHOTRANGE']._serialized_end=925
-  _globals['_READHISTORYREQUEST']._serialized_start=927
-  _globals['_READHISTORYREQUEST']._serialized_end=966
-  _globals['_RENEWWRITELEASEREQUEST']._serialized_start=968
-  _globals['_RENEWWRITELEASEREQUEST']._serialized_end=1047
-  _globals['_RENEWWRITELEASEREPLY']._serialized_start=1050
-  _globals['_RENEWWRITELEASEREPLY']._serialized_end=1208
-  _globals['_GETREPLICALAGREQUEST']._serialized_start=1210
-  _globals['_GETREPLICALAGREQUEST']._serialized_end=1232
-  _globals['_GETREPLICALAGREPLY']._serialized_start=1235
-  _globals['_GETREPLICALAGREPLY']._serialized_end=1461
-  _globals['_GETREPLICALAGREPLY_DIRECTORIESENTRY']._serialized_start=1363
-  _globals['_GETREPLICALAGREPLY_DIRECTORIESENTRY']._serialized_end=1443
-  _globals['_LISTOBSTACLESREQUEST']._serialized_start=1463
-  _globals['_LISTOBSTACLESREQUEST']._serialized_end=1485
-  _globals['_LISTOBSTACLESREPLY']._serialized_start=1487
-  _globals['_LISTOBSTACLESREPLY']._serialized_end=1563
-  _globals['_REPLICAOBSTACLE']._serialized_start=1565
-  _globals['_REPLICAOBSTACLE']._serialized_end=1634
-  _globals['_REPLICATEDVOLUMESERVICE']._serialized_start=1637
-  _globals['_REPLICATEDVOLUMESERVICE']._serialized_end=1768
-  _globals['_FAILOVERCHECKSERVICE']._serialized_start=1770
-  _globals['_FAILOVERCHECKSERVICE']._serialized_end=1891
-  _globals['_VOLUMEREPLICASERVICE']._serialized_start=1894
-  _globals['_VOLUMEREPLICASERVICE']._serialized_end=2290
+  _globals['_LISTREPLICATEDVOLUMESREPLY']._serialized_end=474
+  _globals['_LISTREPLICATEDVOLUMESREPLY_CELLADDRESSESENTRY']._serialized_start=422
+  _globals['_LISTREPLICATEDVOLUMESREPLY_CELLADDRESSESENTRY']._serialized_end=474
+  _globals['_PULLSNAPSHOTREQUEST']._serialized_start=476
+  _globals['_PULLSNAPSHOTREQUEST']._serialized_end=577
+  _globals['_PULLSNAPSHOTREPLY']._serialized_start=580
+  _globals['_PULLSNAPSHOTREPLY']._serialized_end=783
+  _globals['_SNAPSHOTHISTORY']._serialized_start=785
+  _globals['_SNAPSHOTHISTORY']._serialized_end=853
+  _globals['_SNAPSHOTRANGE']._serialized_start=855
+  _globals['_SNAPSHOTRANGE']._serialized_end=953
+  _globals['_READHISTORYREQUEST']._serialized_start=955
+  _globals['_READHISTORYREQUEST']._serialized_end=994
+  _globals['_RENEWWRITELEASEREQUEST']._serialized_start=996
+  _globals['_RENEWWRITELEASEREQUEST']._serialized_end=1075
+  _globals['_RENEWWRITELEASEREPLY']._serialized_start=1078
+  _globals['_RENEWWRITELEASEREPLY']._serialized_end=1236
+  _globals['_GETREPLICALAGREQUEST']._serialized_start=1238
+  _globals['_GETREPLICALAGREQUEST']._serialized_end=1260
+  _globals['_GETREPLICALAGREPLY']._serialized_start=1263
+  _globals['_GETREPLICALAGREPLY']._serialized_end=1489
+  _globals['_GETREPLICALAGREPLY_DIRECTORIESENTRY']._serialized_start=1391
+  _globals['_GETREPLICALAGREPLY_DIRECTORIESENTRY']._serialized_end=1471
+  _globals['_LISTOBSTACLESREQUEST']._serialized_start=1491
+  _globals['_LISTOBSTACLESREQUEST']._serialized_end=1513
+  _globals['_LISTOBSTACLESREPLY']._serialized_start=1515
+  _globals['_LISTOBSTACLESREPLY']._serialized_end=1591
+  _globals['_REPLICAOBSTACLE']._serialized_start=1593
+  _globals['_REPLICAOBSTACLE']._serialized_end=1662
+  _globals['_REPLICATEDVOLUMESERVICE']._serialized_start=1665
+  _globals['_REPLICATEDVOLUMESERVICE']._serialized_end=1796
+  _globals['_FAILOVERCHECKSERVICE']._serialized_start=1798
+  _globals['_FAILOVERCHECKSERVICE']._serialized_end=1919
+  _globals['_VOLUMEREPLICASERVICE']._serialized_start=1922
+  _globals['_VOLUMEREPLICASERVICE']._serialized_end=2318
 # @@protoc_insertion_point(module_scope)

@@ -68,22 +68,28 @@ class ListReplicatedVolumesReply(_message.Message):
     VOLUMES_FIELD_NUMBER: _builtins.int
     CELL_ADDRESSES_FIELD_NUMBER: _builtins.int
     NOW_FIELD_NUMBER: _builtins.int
+    DELETED_FOLDER_IDS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def volumes(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.Volume]: ...
     @_builtins.property
     def cell_addresses(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]: ...
     @_builtins.property
     def now(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def deleted_folder_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The directories that are set aside for an undelete, or are being purged"""
+
     def __init__(
         self,
         *,
         volumes: _abc.Iterable[_record_pb2.Volume] | None = ...,
         cell_addresses: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
         now: _timestamp_pb2.Timestamp | None = ...,
+        deleted_folder_ids: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["now", b"now"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_addresses", b"cell_addresses", "now", b"now", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_addresses", b"cell_addresses", "deleted_folder_ids", b"deleted_folder_ids", "now", b"now", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -7,6 +7,7 @@ from hashlib import sha256
 from diegod.models.limits import DATABASE_NAME_BYTES_MAX
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.v1.database_pb2 import Database
+from diegod.v1.record_pb2 import Volume
 
 PREFIX = "db_"
 TRIAL_PREFIX = "trial_"
@@ -37,6 +38,12 @@ def volume_name(domain: str, name: str) -> str:
     if not re.fullmatch("[A-Za-z0-9_-]{1,40}", domain):
         domain = sha256(domain.encode()).hexdigest()[:41]
     return f"{PREFIX}{name}_{domain}"
+
+
+def database_of(volume: Volume) -> str:
+    """Return the name of the database that would have this volume, or ""."""
+    name = volume.name.removeprefix(PREFIX).partition("_")[0]
+    return name if name and volume_name(volume.domain, name) == volume.name else ""
 
 
 def binding_secret(database: str, app: str) -> str:

@@ -255,7 +255,10 @@ class AssembledCell:
         self._cleaner = cleaner = DiskCleaner(
             partial(free_bytes, data),
             self.settings.cell.min_free_disk_mb,
-            [each.free_space for each in (*stores, self._backups)],
+            [
+                *(each.free_space for each in (*stores, self._backups)),
+                partial(self._volumes.deleted.free_space, partial(free_bytes, data)),
+            ],
             self.agent.row.report_disk_problem,
             probe.problem,
         )

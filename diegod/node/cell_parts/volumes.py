@@ -28,7 +28,7 @@ from diegod.rpc.methods.resources import VolumeApi
 from diegod.rpc.polled_list import AGE_S_MAX, PolledList
 from diegod.rpc.ring import RingClient
 from diegod.v1.record_pb2 import Volume
-from diegod.v1.volume_pb2 import ListVolumesRequest, VolumeStatus
+from diegod.v1.volume_pb2 import ListVolumesReply, ListVolumesRequest, VolumeStatus
 
 #: Longer than the interval at which the cell checks for moves, so other loops add no requests.
 _RECENT_S = 3.0
@@ -36,14 +36,14 @@ _RECENT_S = 3.0
 _BACKUP_DELAY_S = 60.0
 
 
-def _max_age_s(statuses: Sequence[VolumeStatus]) -> float:
+def _max_age_s(reply: ListVolumesReply) -> float:
     """Return how long the statuses may be cached.
 
     The BBS reports the task of a refill only to its cell, and the task is not in the version.
     """
-    if any(each.refill_tasks for each in statuses):
+    if any(each.refill_tasks for each in reply.volumes):
         return 0.0
-    return _BACKUP_DELAY_S if statuses else AGE_S_MAX
+    return _BACKUP_DELAY_S if reply.volumes else AGE_S_MAX
 
 
 class VolumesOfBbs:
@@ -87,22 +87,24 @@ class VolumesOfBbs:
     async def list(self) -> Sequence[Volume]:
         return [status.volume for status in await self.statuses()]
 
+    async def listing(self) -> ListVolumesReply:
+        return await self._statuses.read()
+
     async def report_removed(self, name: str, folder_id: str) -> None:
         drop = DropVolumeFolder(name=name, folder_id=folder_id)
         await self.submit(Command(cause="the volume's data was deleted", drop_volume_folder=drop))
 
     async def statuses(self) -> Sequence[VolumeStatus]:
-        return await self._statuses.read()
+        return (await self.listing()).volumes
 
     async def polled_statuses(self) -> Sequence[VolumeStatus]:
-        return await self._statuses.poll()
+        return (await self._statuses.poll()).volumes
 
     async def recent_statuses(self) -> Sequence[VolumeStatus]:
-        return await self._statuses.poll(_RECENT_S)
+        return (await self._statuses.poll(_RECENT_S)).volumes
 
-    async def _read_statuses(self) -> Sequence[VolumeStatus]:
-        reply = await VolumeApi.LIST.call(self._client, ListVolumesRequest())
-        return reply.volumes
+    async def _read_statuses(self) -> ListVolumesReply:
+        return await VolumeApi.LIST.call(self._client, ListVolumesRequest(with_deleted=True))
 
     async def list_replicated(self, names: Collection[str]) -> ListReplicatedVolumesReply:
         request = ListReplicatedVolumesRequest(names=names)

@@ -7,6 +7,7 @@ from diegod.internal.v1.command_pb2 import (
     StoredAuthority,
     StoredBackups,
     StoredDatabaseOperation,
+    StoredDeletedData,
     StoredIsolationDefault,
     StoredLogin,
     StoredRouter,
@@ -91,6 +92,7 @@ Record: TypeAlias = (
     | StoredIsolationDefault
     | Database
     | StoredDatabaseOperation
+    | StoredDeletedData
 )
 
 

@@ -22,6 +22,7 @@ from diegod.raftbbs.core.lrps import kinds as lrps
 from diegod.raftbbs.core.record_kind import BBS, CommandRule, RecordKind
 from diegod.raftbbs.core.resources import (
     credentials,
+    deleted_data,
     domains,
     imported_images,
     logins,
@@ -61,6 +62,7 @@ KINDS: tuple[RecordKind[Any], ...] = (
     git.KIND,
     databases.KIND,
     operations.KIND,
+    deleted_data.KIND,
 )
 
 WATCHED_KINDS = tuple(kind for kind in KINDS if kind.watched)

@@ -4,11 +4,12 @@ It also covers deleted records, and records that are not sent to watchers, such 
 changes in one Raft log entry, such as the creation of thousands of tasks, share one audit entry.
 """
 
-from diegod.internal.v1.command_pb2 import Command
+from diegod.internal.v1.command_pb2 import Command, StoredDeletedData
 from diegod.models.databases.operations import operation_name
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Changed, Decision, Record, RecordRemoved, RecordsKept
 from diegod.raftbbs.core.kinds import RULES, key_of
+from diegod.raftbbs.core.resources.secrets import secret_key
 from diegod.raftbbs.store.environment import WriteTransaction
 from diegod.raftbbs.store.tables import Tables, number_key
 from diegod.v1.app_pb2 import Release
@@ -43,7 +44,9 @@ class AuditTrail:
         last.revision = revision
         last.count += 1
         user = command.remove_user.name or command.revoke_all.user
+        secret = command.remove_secret
         name = command.port_forward.container or user or _name(decision)
+        name = secret_key(secret.domain, secret.name) if secret.name else name
         if name and len(last.names) < _NAMES_MAX:
             last.names.append(name)
 
@@ -75,7 +78,7 @@ def _name(decision: Decision) -> str:
 
 
 def _is_bookkeeping(record: Record) -> bool:
-    """A database, a draft, and what a release stores for its undo accompany a row's change."""
-    if isinstance(record, Database):
+    """A database, a draft, and what is stored for an undo accompany a row's change."""
+    if isinstance(record, Database | StoredDeletedData):
         return True
     return isinstance(record, Release) and (not record.number or bool(record.changed_in_place))

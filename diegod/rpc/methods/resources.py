@@ -68,6 +68,14 @@ class VolumeApi:
         "diegod.v1.VolumeService/Discard", volume_pb2.DiscardSetAsideRequest,
         volume_pb2.DiscardSetAsideReply, UserAccess.DOMAIN_OPERATOR, removes=True,
     )  # fmt: skip
+    UNDELETE = write_method(
+        "diegod.v1.VolumeService/Undelete", volume_pb2.UndeleteVolumeRequest,
+        volume_pb2.UndeleteVolumeReply, UserAccess.DOMAIN_OPERATOR,
+    )  # fmt: skip
+    PURGE = write_method(
+        "diegod.v1.VolumeService/Purge", volume_pb2.PurgeDeletedDataRequest,
+        volume_pb2.PurgeDeletedDataReply, UserAccess.ADMIN, removes=True,
+    )  # fmt: skip
 
 
 class ImageApi:
@@ -183,6 +191,7 @@ class DatabaseApi:
     ROTATE = _operation_method("Rotate", database_pb2.RotateDatabaseRequest)
     RECOVER = _operation_method("Recover", database_pb2.RecoverDatabaseRequest)
     REMOVE = _operation_method("Remove", database_pb2.RemoveDatabaseRequest)
+    UNDELETE = _operation_method("Undelete", database_pb2.UndeleteDatabaseRequest)
     LEASE = _operation_method("Lease", database_pb2.LeaseDatabaseRequest)
     AWAIT = read_method(
         "diegod.v1.DatabaseService/Await", database_pb2.AwaitDatabaseRequest,

@@ -105,6 +105,17 @@ def test_a_conversion_and_planned_moves_lose_nothing(terminal):
 
         dev.run("lrp", "rm", "db", "-y").succeeded()
         dev.run("volume", "rm", "data", "-y").succeeded()
+        start(dev, "--replicas", "2")  # the deleted primary must not fence this namesake
+        dev.run("dev", "kill", first).succeeded()
+        dev.run("dev", "start", first).succeeded()
+        dev.run("volume", "undelete", "data", "--as", "old").succeeded()
+        read = "task", "run", "--rm", "-v", "old:/d", "--", "cat", "/d/log"
+        assert dev.run(*read).succeeded().out.split() == ["start", "stop"] * 4
+        assert shell(dev, "cat /d/log").out == "start\n"
+        dev.run("lrp", "rm", "db", "-y").succeeded()
+        for name in ("data", "old"):
+            dev.run("volume", "rm", name, "-y").succeeded()
+        dev.run("df", "--prune", "set-aside-volumes", "-y").succeeded()
         until(
             "all copies are deleted",
             lambda: not any(dev.directory.glob("parts/*/data/volumes/.pool*")),

@@ -75,5 +75,27 @@ def test_volume_data_outlives_its_containers(dev: Dev) -> None:
     refused = dev.run("volume", "rm", "-y", "rows")
     assert (refused.status, "volume rows is in use by LRP db" in refused.err) == (4, True)
     dev.run("lrp", "rm", "-y", "db").succeeded()
+    remove_and_undelete(dev, other)
+
+
+def remove_and_undelete(dev: Dev, cell_id: str) -> None:
+    files = dev.directory / "parts" / cell_id / "data/volumes"
+    way_back = dev.run("volume", "rm", "-y", "rows").succeeded().err.split("back: diegod ")[1]
+    assert "rows" not in dev.run("volume", "ls").out
+    dev.run("volume", "create", "rows", "--size", "8").succeeded()
+    assert dev.run(*way_back.split()).status == 4
     dev.run("volume", "rm", "-y", "rows").succeeded()
-    until("its removal", lambda: "rows" not in dev.run("volume", "ls").out)
+    dev.run(*way_back.split(), "--as", "old").succeeded()
+    until("its new name", lambda: '"old"' in next(files.glob("*/volume.json")).read_text())
+    dev.run("volume", "rm", "-y", "old").succeeded()
+    dev.run("volume", "undelete", "old", "--as", "rows").succeeded()
+    assert starts(dev) == 5
+    dev.run("volume", "rm", "-y", "rows").succeeded()
+    [deleted] = dev.run("volume", "ls", "--deleted", "-o", "json").succeeded().records
+    assert f"diegod volume discard rows {deleted['id']}" in dev.run("df").succeeded().out
+    dev.run("df", "--prune", "set-aside-volumes", "-y").succeeded()
+    until("its deletion", lambda: not any(files.glob("*/volume.json")))
+    assert "purged volume rows" in dev.run("status").out
+    assert "has purged it" in dev.run("volume", "undelete", "rows").err
+    dev.run("volume", "discard", "rows", str(deleted["id"])).succeeded()
+    assert "purged" not in dev.run("status").out

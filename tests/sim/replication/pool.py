@@ -28,6 +28,8 @@ class Subvolume:
 class SimPool:
     """Implements `StoragePool`."""
 
+    is_in_file = True
+
     def __init__(self, chance: random.Random, taken: dict[SnapshotId, Writes]) -> None:
         """`taken` records the content of every snapshot, for the checks."""
         self.taken = taken

@@ -49,6 +49,10 @@ class BtrfsPool:
         return self._free_bytes() < _NEARLY_FULL_BYTES
 
     @property
+    def is_in_file(self) -> bool:
+        return self._image is not None
+
+    @property
     def is_read_only(self) -> bool:
         """btrfs makes a file system read-only after an I/O error."""
         return self._quotas is not None and bool(os.statvfs(self.directory).f_flag & os.ST_RDONLY)

@@ -1,11 +1,12 @@
 """Provides replicated directories to containers and to backups."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager
 from pathlib import Path
 
 from diegod.cellruntime.volumes.folders import VolumeDirectory
+from diegod.cellruntime.volumes.replication.interfaces import STORAGE_ERRORS, problem_of
 from diegod.cellruntime.volumes.replication.local_copy import LocalCopy
 from diegod.cellruntime.volumes.replication.manager import VolumeReplication
 from diegod.cellruntime.volumes.replication.primary import PrimaryRole
@@ -57,6 +58,24 @@ class PooledAccess:
     def data_of(self, folder_id: str) -> Path | None:
         copy = self._replication.copies.get(folder_id)
         return copy.storage.data_path() if copy and isinstance(copy.role, PrimaryRole) else None
+
+    def has_copies(self) -> bool:
+        return bool(self._replication.copies)
+
+    def returns_space(self, folder_id: str, deleted: Collection[str]) -> bool:
+        own = {key for key, each in self._replication.copies.items() if not each.is_removed}
+        return self._replication.parts.pool.is_in_file and folder_id in own and own <= {*deleted}
+
+    async def delete(self, folder_id: str) -> None:
+        await self._replication.loaded.wait()
+        if self._replication.problem:
+            raise BackendError(self._replication.problem)
+        if copy := self._replication.copies.get(folder_id):
+            try:
+                async with copy.lock:
+                    await copy.remove()
+            except STORAGE_ERRORS as error:
+                raise BackendError(problem_of(error)) from None
 
     async def create_export(self, folder_id: str, handle: str) -> Path:
         return await self._replication.parts.pool.storage(folder_id).create_export(handle)

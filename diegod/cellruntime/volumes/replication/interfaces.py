@@ -91,6 +91,10 @@ class StoragePool(Protocol):
     def is_nearly_full(self) -> bool: ...
 
     @property
+    def is_in_file(self) -> bool:
+        """Whether the pool is a file on the cell's disk, which is deleted with its last copy."""
+
+    @property
     def is_read_only(self) -> bool:
         """Whether the file system has stopped accepting writes, as it does after a disk error."""
 

@@ -62,6 +62,7 @@ class LocalCopy:
         self.is_removed = False
         self._running: asyncio.Task[None] | None = None
         self._view: DirectoryView | None = None
+        self._is_deleted = record.is_deleted
         self._has_news = asyncio.Event()
         self._failed_promotions = 0
 
@@ -71,7 +72,9 @@ class LocalCopy:
         self.set_aside = list(contents.set_aside)
         if record.snapshot not in contents.snapshots:
             record.snapshot = None
-        if record.primary == self._parts.cell_id:
+        if record.is_deleted:
+            await self._parts.pool.reserve(record.folder_id, 0)
+        elif record.primary == self._parts.cell_id:
             if contents.has_live:
                 self._start(PrimaryRole(self._parts, record, contents.snapshots))
         elif record.primary and not contents.has_live:  # otherwise the next view decides
@@ -81,7 +84,11 @@ class LocalCopy:
         """Views must arrive in the order of their reads."""
         if isinstance(self.role, PrimaryRole):
             self.role.links.renew_from_bbs(view)
-        self._view = view
+        self._view, self._is_deleted = view, False
+        self._has_news.set()
+
+    def observe_deletion(self) -> None:
+        self._view, self._is_deleted = None, True
         self._has_news.set()
 
     async def keep(self) -> None:
@@ -93,14 +100,18 @@ class LocalCopy:
             async with self.lock:
                 self._has_news.clear()
                 view, self._view = self._view, None
-                await self._step(view)
+                if not self.is_removed:
+                    await self._step(view)
 
     async def _step(self, view: DirectoryView | None) -> None:
         try:
             try:
                 if view is not None:
+                    await self._resume(view)
                     await self._follow(view)
                     self.problem = ""
+                elif self._is_deleted and (self.role or not self.record.is_deleted):
+                    await self._suspend()
             finally:
                 await self._clean_up()
         except DomainError as error:
@@ -109,6 +120,25 @@ class LocalCopy:
             if problem_of(error) != self.problem:
                 _log.warning("volume.replication_failed", volume=self.record.volume, why=str(error))
             self.problem = problem_of(error)
+
+    async def _suspend(self) -> None:
+        """Stop as if the agent had exited, and release the reserved space."""
+        await self._stop()
+        self.record.is_deleted, self.problem = True, ""
+        await self.storage.save(self.record)
+        await self.load()
+
+    async def _resume(self, view: DirectoryView) -> None:
+        """Continue after an undelete, which can have given the directory to another volume."""
+        record, volume = self.record, view.volume
+        index = view.folder.index if view.folder.folder_id else record.index
+        owner = volume.name, volume.volume_id, index
+        if record.is_deleted or (record.volume, record.volume_id, record.index) != owner:
+            await self._stop()
+            record.volume, record.volume_id, record.index = owner
+            record.is_deleted, record.size_mb = False, 0
+            await self.storage.save(record)
+            await self.load()
 
     async def _clean_up(self) -> None:
         if isinstance(self.role, PrimaryRole):

@@ -187,8 +187,11 @@ class VolumeReplication:
         names = sorted({each.record.volume for each in unknown.values()})
         reply = await self.parts.records.list_replicated(names)
         offset, reports = seconds(reply.now) - clock.boottime(), []
+        deleted = {*reply.deleted_folder_ids}
+        for folder_id in sorted(deleted & unknown.keys()):
+            unknown.pop(folder_id).observe_deletion()
         for volume in reply.volumes:
-            copies = self._copies_of(volume)
+            copies = [x for x in self._copies_of(volume) if x.record.folder_id not in deleted]
             for copy in copies:
                 unknown.pop(folder_id := copy.record.folder_id, None)
                 found = (each for each in volume.folders if each.folder_id == folder_id)
@@ -215,7 +218,13 @@ class VolumeReplication:
                 record = CopyRecord(volume.name, volume.volume_id, folder.index, folder.folder_id)
                 self._add(LocalCopy(self.parts, record, self._group))
         wanted = volume.name, volume.volume_id
-        return [c for c in self.copies.values() if (c.record.volume, c.record.volume_id) == wanted]
+        listed = {each.folder_id for each in volume.folders}
+        listed |= {each.folder_id for each in volume.set_aside}
+        return [
+            copy
+            for folder_id, copy in self.copies.items()
+            if folder_id in listed or (copy.record.volume, copy.record.volume_id) == wanted
+        ]
 
     def _reports(self, volume: Volume, copies: Sequence[LocalCopy]) -> Iterator[Command]:
         """Yield the reports that concern no single copy, or a copy that does not exist."""

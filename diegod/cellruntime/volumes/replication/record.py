@@ -6,6 +6,8 @@ from typing import Self
 
 from diegod.cellruntime.volumes.replication.history import History, SnapshotId
 
+_OF_OLD_RECORDS = {"history": (), "overhead_mb": 0, "is_deleted": False}
+
 
 @dataclass
 class CopyRecord:
@@ -22,6 +24,8 @@ class CopyRecord:
     overhead_mb: int = 0
     #: For a primary: the addresses of the replicas that may be promoted, by cell.
     promotable: dict[str, str] = field(default_factory=dict)
+    #: It is set aside for an undelete, and has no role meanwhile. Its name can be another volume's.
+    is_deleted: bool = False
     # The remaining fields apply to a replica.
     primary_address: str = ""
     snapshot: SnapshotId | None = None  # the newest that is complete and on disk
@@ -35,7 +39,7 @@ class CopyRecord:
     def decode(cls, text: str) -> Self | None:
         """Return None if the record is damaged. Fields of later releases are ignored."""
         try:
-            values = {"history": (), "overhead_mb": 0} | json.loads(text)  # release 0.3 lacks them
+            values = _OF_OLD_RECORDS | json.loads(text)
             record = cls(**{each.name: values[each.name] for each in fields(cls)})
             record.snapshot = record.snapshot and SnapshotId(*record.snapshot)
             record.history = [(SnapshotId(*a), SnapshotId(*b)) for a, b in record.history]

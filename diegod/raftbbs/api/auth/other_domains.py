@@ -160,6 +160,8 @@ def hide(reply: Any, domains: Collection[str], state: StateView) -> None:
         _hide_cached(reply.in_use, domains, state)
     elif isinstance(reply, database_pb2.ListDatabasesReply):
         _keep(reply.databases, [each for each in reply.databases if each.domain in domains])
+    elif isinstance(reply, volume_pb2.ListVolumesReply):
+        _keep(reply.deleted, [each for each in reply.deleted if each.volume.domain in domains])
     elif isinstance(reply, cluster_pb2.GetNetworkReply):
         _hide_network(reply, domains)
     elif isinstance(reply, cluster_pb2.GetStatusReply):

@@ -13,6 +13,7 @@ from diegod.raftbbs.api.cluster.overview import overview
 from diegod.raftbbs.api.cluster.settings import is_admin
 from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.api.resources.deleted_data import purge_alarms
 from diegod.raftbbs.api.resources.volume_alarms import (
     failover_readiness,
     read_obstacles,
@@ -133,7 +134,8 @@ class ClusterService:
             if is_admin(state, caller):
                 reply.ssh_destinations.update(named_values(state, SSH))
             of_volumes = volume_alarms(state, caller, now, bbs.members, obstacles)
-            of_volumes += await lock_alarms(state, (state.user(caller.id) or User()).domains)
+            domains = (state.user(caller.id) or User()).domains
+            of_volumes += [*await lock_alarms(state, domains), *purge_alarms(state, domains)]
             notes = database_notes(state.scan(Database), TOOLS_VERSION, now)
             if obstacles is not None and (
                 readiness := failover_readiness(state, caller, bbs.members, obstacles)

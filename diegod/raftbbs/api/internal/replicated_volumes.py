@@ -6,9 +6,11 @@ A primary derives its write lease from this read, so the read must never be stal
 from collections.abc import Callable
 
 from diegod.internal.v1 import volume_replication_pb2 as api
+from diegod.models.definitions.deleted_data import folder_ids
 from diegod.models.replication.directories import cells_with_data, is_replicated
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.api.resources.deleted_data import all_deleted
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.v1.record_pb2 import Volume
@@ -29,6 +31,7 @@ class ReplicatedVolumeService:
         reply = api.ListReplicatedVolumesReply(now=stamp(int(self._wall() * NS_PER_S)))
         names = set(request.names)
         with self._handle.state() as state:
+            reply.deleted_folder_ids.extend(folder_ids(all_deleted(state), caller.id))
             for volume in state.scan(Volume):
                 has_copies = is_replicated(volume) or volume.set_aside
                 cells = cells_with_data(volume) if has_copies else set()

@@ -6,13 +6,14 @@ from collections.abc import Callable, Collection, Iterable
 
 import structlog
 
-from diegod.internal.v1.command_pb2 import Command, RemoveImage
+from diegod.internal.v1.command_pb2 import Command, RemoveImage, StoredDeletedData
 from diegod.models.errors import DomainError
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
 from diegod.raftbbs.core.apps.records import tasks_of
 from diegod.raftbbs.core.resources.imported_images import is_recent
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.app_pb2 import Release
+from diegod.v1.database_pb2 import Database
 from diegod.v1.imported_image_pb2 import ImportedImage
 from diegod.v1.record_pb2 import App, Task
 
@@ -23,7 +24,7 @@ _log = structlog.get_logger("bbs")
 
 
 async def unused_digests(state: StateView, now: float) -> Collection[str]:
-    """Return the digests that are in no definition, task, app or release."""
+    """Return the digests that are in no definition, task, app, release or database."""
     old = (each for each in state.imported_images() if not is_recent(each, now))
     return [each.digest for each in await _unreferenced(state, old)]
 
@@ -64,6 +65,7 @@ async def _unreferenced(
     of_tasks = (tables.task_definitions, tables.tasks.rows)
     for table in (
         *(tables.of(Release).rows, tables.of(App).rows),
+        *(tables.of(Database).rows, tables.of(StoredDeletedData).rows),
         *(tables.lrp_definitions, tables.schedule_definitions, tables.schedule_task_definitions),
         *of_tasks,
     ):

@@ -10,8 +10,10 @@ from diegod.models.limits import DISK_MB_MAX
 from diegod.models.validation import field_rules as rules
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.volume_options import option_problems
-from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
+from diegod.raftbbs.api.git.credentials import deployment_scope
+from diegod.raftbbs.api.member_handle import MemberHandle, StepCaller, invalid, unhurried
 from diegod.raftbbs.api.resources.database_secrets import add_key_backups
+from diegod.raftbbs.api.resources.deleted_data import all_deleted
 from diegod.raftbbs.api.resources.replica_admission import (
     admit_creation,
     admit_growth,
@@ -79,6 +81,7 @@ class VolumeService:
             placed_with=request.placed_with,
             replicas=request.replicas,
             max_loss_ms=request.max_loss_ms,
+            disposable=self._is_preview(caller),
         )
         if volume.driver or volume.driver_options:
             await self._handle.read(stale=False)
@@ -88,6 +91,13 @@ class VolumeService:
         command = c.Command(create_volume=c.CreateVolume(volume=volume))
         outcome = await self._handle.write(caller, request, command)
         return api.CreateVolumeReply(volume=outcome.volume)
+
+    def _is_preview(self, caller: Principal) -> bool:
+        if isinstance(caller, StepCaller):
+            return caller.is_preview
+        with self._handle.state() as state:
+            scope = deployment_scope(state, caller)
+        return scope is not None and scope.is_preview
 
     async def list(
         self, request: api.ListVolumesRequest, caller: Principal
@@ -102,6 +112,7 @@ class VolumeService:
                 _add_cell_addresses(state, found)
                 add_refill_tasks(state, found, caller.id)
             revision = state.counters().revision
+            deleted = all_deleted(state) if request.with_deleted else ()
         if self._dialer is not None and (request.with_moves or request.with_lag):
             await asyncio.gather(
                 add_progress(self._handle, self._dialer, found if request.with_moves else ()),
@@ -109,7 +120,7 @@ class VolumeService:
             )
         if self._dialer is not None and request.with_databases:
             await add_databases(self._handle, self._dialer, found, self._wall())
-        return api.ListVolumesReply(volumes=found, revision=revision)
+        return api.ListVolumesReply(volumes=found, revision=revision, deleted=deleted)
 
     async def remove(
         self, request: api.RemoveVolumeRequest, caller: Principal

@@ -14,7 +14,14 @@ from diegod.raftbbs.api.member_handle import check_metadata_size
 from diegod.raftbbs.controllers.databases.actions import Action, Call, Steps
 from diegod.raftbbs.controllers.databases.controller import DatabaseController
 from diegod.raftbbs.controllers.databases.performer import drive, save_operation, send, set_problem
-from diegod.raftbbs.controllers.databases.requests import change, create, others, recover, restore
+from diegod.raftbbs.controllers.databases.requests import (
+    change,
+    create,
+    others,
+    recover,
+    restore,
+    undelete,
+)
 from diegod.raftbbs.controllers.databases.requests.turns import subject_of
 from diegod.raftbbs.controllers.databases.work import DatabaseWork
 from diegod.raftbbs.core.databases.operations import operation_key, stored_operation
@@ -42,6 +49,7 @@ class DatabaseOperations:
             DatabaseApi.ROTATE.name: partial(self._start, others.checked_rotation),
             DatabaseApi.RECOVER.name: partial(self._start, recover.checked),
             DatabaseApi.REMOVE.name: partial(self._start, others.checked_removal),
+            DatabaseApi.UNDELETE.name: partial(self._start, undelete.checked),
             DatabaseApi.LEASE.name: self._lease,
         }
 

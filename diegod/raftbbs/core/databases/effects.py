@@ -32,6 +32,7 @@ from diegod.raftbbs.core.decision import (
 )
 from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.record_kind import USER
+from diegod.raftbbs.core.resources.deleted_data import set_database_aside
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import TaskDefinition
@@ -45,6 +46,8 @@ def with_databases(view: View, decision: Decision, context: CommandContext) -> D
             return refusal or _with_followed(view, decision, context)
         case RecordRemoved(record=StoredSecret() as secret) if key := _owner(secret, view):
             record = lookup.stored_database(view, *key)
+            if record and (deleted := set_database_aside(view, record, secret, context)):
+                return RecordsKept(tuple(deleted), decision.revision, (secret, record))
             return decision._replace(dependents=(record,)) if record else decision
     return decision
 
@@ -144,10 +147,12 @@ def _owner(part: Row | Record, view: View) -> tuple[str, str] | None:
         case StoredSecret():
             secret = part.versions[-1].secret
             return (secret.domain, name) if (name := name_in(secret)) else None
-        case Volume() | TaskSchedule():
+        case Volume():
+            return (part.domain, name) if (name := names.database_of(part)) else None
+        case TaskSchedule():
             name = part.name.partition(names.PREFIX)[2].partition("_")[0]
-            naming = names.volume_name if isinstance(part, Volume) else names.trial_name
-            return (part.domain, name) if name and naming(part.domain, name) == part.name else None
+            is_trial = name and names.trial_name(part.domain, name) == part.name
+            return (part.domain, name) if is_trial else None
     return None
 
 

@@ -20,10 +20,10 @@ from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.databases import lookup
 from diegod.raftbbs.core.databases.following import confirm_packages, followed, new_record
 from diegod.raftbbs.core.databases.inference import set_operation
-from diegod.raftbbs.core.decision import Decision, Record, RecordsKept, Refused
+from diegod.raftbbs.core.decision import Changed, Decision, Record, RecordsKept, Refused
 from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.record_kind import BBS, USER, CommandRule, RecordKind
-from diegod.raftbbs.core.resources import secrets
+from diegod.raftbbs.core.resources import secrets, undeletion
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.database_pb2 import Database, DatabaseOperation
 
@@ -83,7 +83,23 @@ def start(view: View, command: c.StartDatabaseOperation, context: CommandContext
     if operation.kind == _Operation.MOVE:
         records += _record_intent(view, record, operation)
     record.operation.CopyFrom(_summary(operation))
-    return RecordsKept((*records, stored, record), context.revision, (*_expired(view, context),))
+    kept = RecordsKept((*records, stored, record), context.revision, (*_expired(view, context),))
+    return _with_undeleted(view, command, kept, context) if command.HasField("undelete") else kept
+
+
+def _with_undeleted(
+    view: View, command: c.StartDatabaseOperation, kept: RecordsKept, context: CommandContext
+) -> Decision:
+    """Bring back the volume in the command that brings back the secret."""
+    deleted = undeletion.undeletable(view, command.undelete)
+    if isinstance(deleted, Refused):
+        return deleted
+    if not deleted.data.volume.folders:
+        return kept._replace(forgotten=(*kept.forgotten, deleted))
+    back = undeletion.bring_back(view, deleted, command.undelete.new_name, context)
+    if isinstance(back, Refused):
+        return back
+    return Changed(back.changes, back.records + kept.records, back.forgotten + kept.forgotten)
 
 
 def _record_intent(view: View, record: Database, move: DatabaseOperation) -> list[Database]:

@@ -24,6 +24,7 @@ from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import Carried
 from diegod.raftbbs.core.replication.lifecycle import distrust_restored
+from diegod.raftbbs.core.resources.deleted_data import is_retained, set_directory_aside
 from diegod.raftbbs.core.resources.volume_lookup import conflict, find_directory, present_cell
 from diegod.raftbbs.core.view import CommandContext, Opening, View
 from diegod.v1.record_pb2 import Volume, VolumeFolder, VolumeRefill
@@ -59,6 +60,8 @@ def recover(view: View, command: c.RecoverVolume, context: CommandContext) -> De
         return refusal
     _request(folder, refill, context.revision)
     folder.refill.cell_id = cell_id
+    if is_retained(view, volume):
+        folder.refill.by = context.by
     folder.refill.new_generation |= _has_source(view, refill)
     return changed(volume)
 
@@ -92,11 +95,16 @@ def report(view: View, command: c.ReportRefill, context: CommandContext) -> Deci
     if not _is_assigned(folder, command, context.caller_id):
         return conflict(f"volume {volume.name} is no longer being refilled on this cell")
     if command.folder_id:
+        is_set_aside = folder.refill.replace and is_retained(view, volume)
+        replaced = (set_directory_aside(volume, folder, context),) if is_set_aside else ()
         _finish(volume, folder, command.folder_id, context)
+        if is_set_aside:
+            folder.copied_from = ""  # a cell deletes the directory that this names
         cell = view.cell(context.caller_id)
         if volume.replicas > 1 and cell is not None and REPLICATED_VOLUMES in cell.features:
             folder.replication.quiescing = True  # it is converted before its workloads start
-    elif folder.refill.replace:
+        return changed(volume)._replace(records=replaced)
+    if folder.refill.replace:
         _cancel(folder)
         folder.restore_problem = command.problem
     elif folder.refill.problem == command.problem:

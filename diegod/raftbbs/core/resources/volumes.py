@@ -13,6 +13,7 @@ from typing import Any
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.databases.members import machine_problem
+from diegod.models.databases.names import database_of, secret_name
 from diegod.models.definitions.volume_locations import UNFILLED, has_driver
 from diegod.models.errors import Reason
 from diegod.models.timestamps import stamp
@@ -23,7 +24,7 @@ from diegod.raftbbs.core.record_kind import BRAIN, CELL, USER, CommandRule, Reco
 from diegod.raftbbs.core.replication import failover, options, planning, primary, set_aside
 from diegod.raftbbs.core.replication.lifecycle import copies_to_delete
 from diegod.raftbbs.core.replication.transitions import reject_cell, set_move, set_plain_move
-from diegod.raftbbs.core.resources import volume_refills
+from diegod.raftbbs.core.resources import deleted_data, undeletion, volume_refills
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import Cell, Volume, VolumeFolder
 
@@ -56,6 +57,8 @@ def create(view: View, command: c.CreateVolume, context: CommandContext) -> Deci
         shared=given.shared,
         origin=given.origin,
         placed_with=given.placed_with,
+        # For 0.6 only: the check of the format. Its members drop the field.
+        disposable=given.disposable and view.cluster_format() >= FORMAT_8,
     )
     refusal = options.set_replication(view, volume, given.replicas, given.max_loss_ms)
     return refusal or created(volume)
@@ -74,9 +77,9 @@ def _complete(volume: Volume, given: Volume) -> Decision:
 
 
 def remove(view: View, command: c.RemoveVolume, context: CommandContext) -> Decision:
-    """Remove a volume.
+    """Remove a volume, and set its data aside.
 
-    Present cells delete their directories, and the row is removed with the last one.
+    Otherwise present cells delete their directories, and the row is removed with the last one.
     """
     volume = view.volume(command.name)
     if volume is None:
@@ -93,6 +96,8 @@ def remove(view: View, command: c.RemoveVolume, context: CommandContext) -> Deci
             "lost the data",
         )
     present += copies_to_delete(view, volume)
+    if filled and deleted_data.is_retained(view, volume) and not _is_scratch(view, volume):
+        return removed(volume)._replace(records=(deleted_data.set_aside(volume, present, context),))
     if not present or (volume.removing and command.accept_loss):
         return removed(volume)
     if volume.removing and not absent:
@@ -101,6 +106,12 @@ def remove(view: View, command: c.RemoveVolume, context: CommandContext) -> Deci
     del volume.folders[:]
     volume.folders.extend(present)
     return changed(volume)
+
+
+def _is_scratch(view: View, volume: Volume) -> bool:
+    name = database_of(volume)
+    secret = view.secret(volume.domain, secret_name(name)) if name else None
+    return deleted_data.is_unfinished_restore(secret, volume)
 
 
 def _remove_shared(volume: Volume, command: c.RemoveVolume) -> Decision:
@@ -401,6 +412,7 @@ KIND = RecordKind(
             USER, create, retry=lambda view, command: _volume(view, command.volume)
         ),
         "remove_volume": CommandRule(USER, remove, retry=_volume),
+        "undelete_volume": CommandRule(USER, undeletion.undelete, from_format=FORMAT_8),
         "use_volume": CommandRule(CELL, use),
         "drop_volume_folder": CommandRule(CELL, drop_directory),
         "move_volume": CommandRule(USER, move),

@@ -25,7 +25,7 @@ from diegod.internal.v1.volume_copy_pb2 import (
 from diegod.models.errors import DomainError, Reason
 from diegod.security.identity import Principal, Role
 from diegod.v1.record_pb2 import Volume, VolumeFolder
-from diegod.v1.volume_pb2 import VolumeStatus
+from diegod.v1.volume_pb2 import ListVolumesReply, VolumeStatus
 from diegod.world import RandomIds
 from tests.unit.cellruntime.volumes.test_manager import at_once
 
@@ -58,6 +58,9 @@ class Cells:
     def copies(self, cell: str) -> VolumeCopies:
         volumes = self.volumes(cell)
         return VolumeCopies(cell, volumes, self, self, lambda: self.used, at_once)  # type: ignore[arg-type]
+
+    async def listing(self) -> ListVolumesReply:
+        return ListVolumesReply(volumes=[VolumeStatus(volume=each) for each in await self.list()])
 
     async def list(self) -> Sequence[Volume]:
         return [self.volume]

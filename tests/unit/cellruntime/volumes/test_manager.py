@@ -15,7 +15,7 @@ from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.contracts.backend import BackendError
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import Volume, VolumeFolder
-from diegod.v1.volume_pb2 import VolumeStatus
+from diegod.v1.volume_pb2 import ListVolumesReply, VolumeStatus
 from diegod.world import RandomIds
 from tests.unit.models.samples import an_lrp
 
@@ -56,6 +56,9 @@ class Records:
         if folder_id and self.dies_at == "begin":
             raise DomainError(Reason.UNKNOWN_OUTCOME, "no answer")
         return self.volume
+
+    async def listing(self) -> ListVolumesReply:
+        return ListVolumesReply(volumes=[VolumeStatus(volume=each) for each in await self.list()])
 
     async def list(self) -> list[Volume]:
         return [self.volume]

@@ -12,6 +12,7 @@ parts:
   elsewhere_bytes: 0
   volume: ""
   set_aside_id: ""
+  deleted_id: 0
   path: ""
   command: "diegod image prune --cell cell-1"
 - kind: SET_ASIDE_VOLUMES
@@ -20,6 +21,7 @@ parts:
   elsewhere_bytes: 0
   volume: db
   set_aside_id: "1-a"
+  deleted_id: 0
   path: ""
   command: "diegod volume discard db 1-a"
 - kind: SET_ASIDE_VOLUMES
@@ -28,6 +30,7 @@ parts:
   elsewhere_bytes: 0
   volume: ""
   set_aside_id: ""
+  deleted_id: 0
   path: "/srv/my data/volumes/f1"
   command: "rm -r '/srv/my data/volumes/f1'"
 - kind: SET_ASIDE_IMAGES
@@ -36,6 +39,7 @@ parts:
   elsewhere_bytes: 0
   volume: ""
   set_aside_id: ""
+  deleted_id: 0
   path: ""
   command: "diegod df --prune set-aside-images --cell cell-1"
 unreadable_paths: 0

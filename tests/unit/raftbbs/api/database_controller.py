@@ -92,6 +92,7 @@ def requests_about(domain: str, name: str) -> dict[str, dict[str, object]]:
     named = {"domain": domain, "name": name}
     return {
         **dict.fromkeys(("Get", "Await", "Rotate", "Recover", "Remove", "Update"), named),
+        "Undelete": named,
         **{each: {"definition": named} for each in ("Create", "Change")},
         "Restore": {"definition": named | {"name": f"{name}-copy"}, "source": name},
         "Lease": named | {"kind": DatabaseOperation.IMPORT},

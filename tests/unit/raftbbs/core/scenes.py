@@ -172,6 +172,12 @@ def _after(*kinds: str) -> Callable[[Scene], None]:
     return bring
 
 
+def _disposed_volume(scene: Scene) -> None:
+    volume = Volume(name="data", domain="d", size_mb=9, disposable=True)
+    scene.carried_out("create_volume", volume=volume)
+    _after("use_volume", "remove_volume")(scene)
+
+
 _PERSON = "bob@example.com"
 #: The fields of a sign-in by link.
 BOBS_CERTIFICATE = c.UserCertificate(certificate_id="2f", user="bob")
@@ -407,7 +413,7 @@ SCENES |= {
     "a volume": _after("create_volume"),
     "a volume with data": _after("create_volume", "use_volume"),
     "a volume that is lost": _lost_volume,
-    "a volume that goes": _after("create_volume", "use_volume", "remove_volume"),
+    "a volume that goes": _disposed_volume,
     "a volume that moves": _after("create_volume", "use_volume", "move_volume"),
     "an image without a name": _after("keep_image", "unname_image"),
 }

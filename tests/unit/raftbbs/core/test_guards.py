@@ -15,6 +15,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.raftbbs import core
 from diegod.raftbbs.core.apps.kinds import APP_KIND, RELEASE_KIND
 from diegod.raftbbs.core.cluster import backups
+from diegod.raftbbs.core.resources import deleted_data
 from diegod.v1.cell_pb2 import ControlCellRequest
 from diegod.v1.record_pb2 import Task, Volume
 from tests.unit.raftbbs.core.replica_board import a_task, an_lrp
@@ -398,6 +399,7 @@ def test_each_command_has_a_valid_example() -> None:
         *OF_AUDIT,
         *OF_APPS,
         "save_git_connection",  # api/git/test_service.py
+        *("undelete_volume", *deleted_data.KIND.commands),  # resources/test_deleted_data.py
         "update_database",  # databases/test_records.py
         *("start_database_operation", "save_database_operation"),  # controllers/databases
         "report_withdrawal",  # databases/test_failovers.py

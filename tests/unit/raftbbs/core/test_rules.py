@@ -34,6 +34,8 @@ def test_each_command_is_accepted_only_from_its_role(
         return
     if (role, kind) == ("cell", "register_router"):  # a router may run next to a cell's agent
         return
+    if (role, kind) == ("cell", "purge_deleted_data"):  # only its own copy: see test_deleted_data
+        return
     if (role, kind) == ("bbs", "remove_image"):  # the leader removes unused images
         return
     if (role, kind) == ("bbs", "record_certificate"):  # root on a member can regain access

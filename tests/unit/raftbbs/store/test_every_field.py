@@ -22,6 +22,7 @@ from diegod.internal.v1.command_pb2 import (
     RecentRequest,
     StoredAuthority,
     StoredBackups,
+    StoredDeletedData,
     StoredIsolationDefault,
     StoredLogin,
     StoredRouter,
@@ -73,6 +74,7 @@ ROOTS: tuple[type[Message], ...] = (
     RemovedMachine,
     RecentRequest,
     StoredBackups,
+    StoredDeletedData,
     StoredIsolationDefault,
     StoredRouter,
 )
@@ -243,6 +245,10 @@ def write_state(member: Parts) -> None:
                 stored = planted.message
                 secret = stored.versions[0].secret
                 secret.name = secret.name or f"key-{revision}"
+                writer.write_records([stored], revision)
+            elif planted.root is StoredDeletedData:
+                stored = planted.message
+                stored.data.id = revision
                 writer.write_records([stored], revision)
             elif planted.root is Release:
                 release = planted.message

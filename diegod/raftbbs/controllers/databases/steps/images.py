@@ -21,7 +21,7 @@ _BUILD_MB_MIN = 192
 
 
 def choose_first_image(work: DatabaseWork) -> Steps[None]:
-    if work.database.parts.server is None:
+    if work.database.parts.server is None and not work.stored.HasField("image"):
         engine = work.engine.for_members() if work.change.replicas == MEMBERS else work.engine
         work.stored.image.CopyFrom((yield from engine_image(work, engine, work.change.cell_id)))
 

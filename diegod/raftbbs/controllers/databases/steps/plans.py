@@ -89,9 +89,11 @@ PLANS: Mapping[int, Sequence[Step]] = {
     DatabaseOperation.DELETE: (*_REMOVAL, removal.delete_volume, LAST_OF_DELETION),
 }
 _UNDO = (removal.discard_unfinished,)
+#: The step of an operation that its first command has completed.
+NO_STEP = "none"
 
 
 def remaining_steps(stored: StoredDatabaseOperation) -> Sequence[Step]:
     plan = _UNDO if stored.is_undoing else PLANS[stored.operation.kind]
-    names = [each.__name__ for each in plan]
+    names = [*(each.__name__ for each in plan), NO_STEP]
     return plan[names.index(stored.step) if stored.step else 0 :]

@@ -247,6 +247,7 @@ async def test_only_an_admin_can_request_certificates_for_other_users(member: Gu
 
 #: Methods that affect the whole cluster. All others require only the reader or operator role.
 ADMINS = {
+    "VolumeService/Purge",
     "GitService/SetPreviews",
     "BackupService/SetUp",
     "BackupService/TurnOff",

@@ -1,5 +1,6 @@
 """Writes the parts of the database `shop` to a real store, one request of a client at a time."""
 
+from contextlib import contextmanager
 from copy import deepcopy
 from unittest.mock import patch
 
@@ -51,9 +52,14 @@ def other_service():
     return LrpDefinition(process_guid="shop", instances=1, rootfs="docker://debian", action=action)
 
 
+@contextmanager
 def without_records():
     """Decide commands as release 0.5 did, which stored only the parts and did not check them."""
-    return patch("diegod.raftbbs.core.with_databases", lambda view, decision, context: decision)
+    with (
+        patch("diegod.raftbbs.core.with_databases", lambda view, decision, context: decision),
+        patch("diegod.raftbbs.core.resources.deleted_data.is_retained", return_value=False),
+    ):
+        yield
 
 
 class StoredShop:

@@ -36,10 +36,10 @@ def accepted(outcome: c.Outcome) -> c.Outcome:
 class ReplicatedVolume:
     """A volume under test, which starts unreplicated with the directory `f1` on c1."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, **fields: object) -> None:
         self.board = ReplicaBoard.open(path).with_brain()
         self.register(*_CELLS)
-        accepted(create(self.board, cell_id="c1"))
+        accepted(create(self.board, cell_id="c1", **fields))
         accepted(use(self.board, folder="f1"))
 
     @property

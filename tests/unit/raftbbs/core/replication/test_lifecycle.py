@@ -1,8 +1,14 @@
 """Set-aside data, removal, backups, refills, and restores of the BBS."""
 
+from diegod.internal.v1.command_pb2 import StoredDeletedData
 from diegod.raftbbs.core.epochs import carried_over
 from diegod.raftbbs.core.view import Opening
-from tests.unit.raftbbs.core.replication.replicated_volume import CONFLICT, NOT_FOUND, accepted
+from tests.unit.raftbbs.core.replication.replicated_volume import (
+    CONFLICT,
+    NOT_FOUND,
+    ReplicatedVolume,
+    accepted,
+)
 
 
 def listed(data) -> dict[str, tuple[str, bool]]:
@@ -34,7 +40,19 @@ def test_discarded_data_is_listed_until_its_cell_has_deleted_it(data):
     assert listed(data) == {"a": ("c2", False)}
 
 
-def test_a_removal_waits_for_each_present_cell_with_data(plain):
+def test_a_removal_sets_the_copy_of_each_present_cell_aside(plain):
+    plain.replicate("c2", "c3")
+    plain.set_aside("c4", "on-c4")
+    plain.expire("c3")
+    accepted(plain.as_user("remove_volume"))
+    (stored,) = plain.board.state().scan(StoredDeletedData)
+    assert [each.cell_id for each in stored.data.copies] == ["c1", "c2", "c4"]
+    accepted(plain.as_user("undelete_volume", id=stored.data.id, domain="default"))
+    assert (plain.replicas["c2"], len(plain.volume.set_aside)) == ("CURRENT", 1)
+
+
+def test_a_final_removal_waits_for_each_present_cell_with_data(tmp_path):
+    plain = ReplicatedVolume(tmp_path, disposable=True)
     plain.replicate("c2", "c3")
     for cell_id in ("c1", "c2", "c4"):
         plain.set_aside(cell_id, f"on-{cell_id}")

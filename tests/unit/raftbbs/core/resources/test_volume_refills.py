@@ -134,7 +134,7 @@ def test_a_failed_replacement_leaves_the_directory_usable(board):
     report(board, "c1", problem="no space")
     assert use(board).volume.folders[0].restore_problem == "no space"
     recover(board, replace=True)
-    assert report(board, "c1", folder_id="new").volume.folders[0].copied_from == "old"
+    assert report(board, "c1", folder_id="new").volume.folders[0].folder_id == "new"
 
 
 def test_only_the_directorys_cell_reports_backups(board):

@@ -77,7 +77,7 @@ def test_a_volume_is_usable_only_on_its_requested_cell_and_in_its_domain(
 
 
 def test_a_volume_is_removed_once_its_cells_delete_its_last_directory(board: ReplicaBoard) -> None:
-    create(board)
+    create(board, disposable=True)
     use(board, "c1", "f1")
     use(board, "c2", "f2", index=1)
     assert drop(board, "c1", "f1") == "ResourceNotFound", "nobody has removed it"
@@ -88,7 +88,7 @@ def test_a_volume_is_removed_once_its_cells_delete_its_last_directory(board: Rep
     assert board.state().volume("data") is not None
     drop(board, "c2", "f2")
     assert board.state().volume("data") is None
-    assert create(board).volume.volume_id > 0
+    assert create(board, disposable=True).volume.volume_id > 0
     use(board, "c1", "f3")
     remove(board)
     assert not remove(board, accept_loss=True), "its cell may never say that it has deleted it"
