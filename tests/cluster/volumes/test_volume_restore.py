@@ -12,6 +12,7 @@ from diegod import sdk
 from tests.backups.restic_files import create_repository
 from tests.cluster.dev import dev_cluster
 from tests.cluster.terminal import new_terminal, use_in_process
+from tests.cluster.waiting import until
 
 pytestmark = [pytest.mark.long, pytest.mark.root, pytest.mark.timeout(300)]
 
@@ -110,3 +111,26 @@ def test_a_restore_from_an_own_repository_retains_the_newer_files(dev):
     assert [dev.run(*complete, *more).status for more in ((), ("--as", "failed"))] == [1, 1]
     assert shell("notes", "cat /d/*") == ["2", "2"]
     assert "failed" not in run(dev, "volume", "ls", "-o", "name").out
+
+
+def test_local_backups_stay_on_their_cell_and_recovery_uses_the_offsite_one(terminal, tmp_path):
+    with dev_cluster(terminal, "runc") as dev, use_in_process(terminal), sdk.connect() as cluster:
+        run(dev, "volume", "create", "data", "--size", "10", "--cell", "cell-1")
+        shell("data", "touch /d/offsite")
+        (vault := tmp_path / "vault").mkdir()
+        run(dev, "backup", "setup", str(vault), "--recovery-file", "recovery")
+        shell("data", "touch /d/local")
+        local = cluster.volume_backup("data")
+        run(dev, "volume", "move", "data", "cell-2", "-y")
+
+        rejected = dev.run("volume", "restore", "data", "--to", "now")
+        assert (rejected.status, "only on cell-1" in rejected.err) == (4, True)
+        cluster.volume_restore("data", "moved", snapshot=local.id)
+        assert shell("moved", "ls /d") == ["local", "offsite"]
+        assert "--to now" in run(dev, "volume", "restore", "data", "--as", "default").err
+        assert shell("default", "ls /d") == ["offsite"]
+
+        run(dev, "dev", "kill", "cell-2", "--machine")
+        until("the loss", lambda: "(missing)" in dev.run("volume", "ls").out)
+        assert cluster.volume_recover("data")
+        assert shell("data", "ls /d") == ["offsite"]
