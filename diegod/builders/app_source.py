@@ -14,6 +14,15 @@ from diegod.v1.app_pb2 import BuildSteps
 _PROCFILE = "Procfile"
 
 
+@dataclass(frozen=True)
+class FoundData:
+    """Data that an app's settings or Dockerfile put outside its volumes. It is not a guess."""
+
+    directory: str  # in the container
+    note: str  # the plan's note about it
+    needs_change: bool  # a volume at `directory` is not enough
+
+
 @dataclass
 class AppSource:
     """Implements `Source`. Its Procfile also has the commands of the manifest and of the flags."""
@@ -28,6 +37,9 @@ class AppSource:
     steps: BuildSteps = field(default_factory=BuildSteps)  # from the manifest's `build`
     workspace: Workspace | None = None
     hidden: Collection[str] = ()  # the files that .dockerignore lists, which no site serves
+    copied_paths: Sequence[str] = ()  # the destinations of a Dockerfile's COPY and ADD
+    #: The builders add to it. A copy of this object shares the list.
+    found_data: list[FoundData] = field(default_factory=list)
     #: The files and version manager tools that a builder has looked up.
     consulted: set[str] = field(default_factory=set, init=False)
 

@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.compose.storage.image_volumes import slow_read_reported
+from diegod.models.definitions.container_data import automatic_name, discards_data, unmounted_data
 from diegod.models.definitions.image_reference import is_image, without_digest
-from diegod.models.definitions.image_volumes import enclosing_volume, normal_path
 from diegod.models.validation.admission import Work
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.compose.memory import FALLBACK_LIMIT_MB, RESERVED_MB
@@ -46,22 +46,32 @@ async def create_missing_volumes(
         caller.note(f"volume {name} is created")
 
 
-async def warn_of_unsaved_data(caller: Caller, client: "Client", lrp: LrpDefinition) -> None:
-    """Warn about data that a restart would lose.
+async def add_image_volumes(
+    caller: Caller, client: "Client", lrp: LrpDefinition, suffix: str
+) -> None:
+    """Give each instance a volume for each `VOLUME` of the image. As in Docker, they are new.
 
-    Docker, unlike diegod, restarts the same container, and gives each `VOLUME` of the image a
-    volume. Raises DomainError if the image is not available, so that no service is stored for a
-    typo.
+    Raises DomainError if the image is not available, so that no service is stored for a typo.
     """
-    if not is_image(lrp.rootfs):
-        return
-    with slow_read_reported(caller, lrp.process_guid):
-        declared = await caller.patient(client).images.volumes(lrp.rootfs, domain=lrp.domain)
-    mounted = {normal_path(each.path) for each in lrp.volume_mounts}
-    for path in (each for each in map(normal_path, declared) if each not in mounted):
-        if enclosing_volume(lrp.volume_mounts, path):
-            continue
+    for path in await _unsaved_paths(caller, client, lrp):
+        name = automatic_name(suffix, lrp.process_guid[:_STEM_CHARS_MAX], path)
+        lrp.volume_mounts.add(volume=name, path=path, per_instance=True)
+        caller.note(f"the image's VOLUME {path} is stored in volume {name}")
+
+
+async def warn_of_unsaved_data(caller: Caller, client: "Client", lrp: LrpDefinition) -> None:
+    """Warn about each `VOLUME` of the image whose data a restart would lose."""
+    for path in await _unsaved_paths(caller, client, lrp):
         caller.warn(
             f"warning: the image stores data in {path}, which is deleted whenever the container is "
-            f"replaced. To keep it, add -v {lrp.process_guid}-data:{path}"
+            f"replaced, also after a crash. To retain it, add -v {lrp.process_guid}-data:{path}"
         )
+
+
+async def _unsaved_paths(caller: Caller, client: "Client", lrp: LrpDefinition) -> list[str]:
+    if not is_image(lrp.rootfs):
+        return []
+    with slow_read_reported(caller, lrp.process_guid):
+        declared = await caller.patient(client).images.volumes(lrp.rootfs, domain=lrp.domain)
+    is_discarded = discards_data(lrp.environment_variables)
+    return [] if is_discarded else unmounted_data(declared, lrp.volume_mounts)

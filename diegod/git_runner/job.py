@@ -48,6 +48,7 @@ async def push_checkout(
         allow_5xx=job.request.allow_5xx,
         commit=commit,
         manages_roles=bool(job.preview_of),
+        is_preview=bool(job.preview_of),
     )
     return await push_app(caller, client, target, options)
 

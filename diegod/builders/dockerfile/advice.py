@@ -15,22 +15,15 @@ from diegod.builders.node.sqlite import sqlite_advice
 from diegod.builders.php.laravel import laravel_advice
 from diegod.builders.php.symfony import symfony_advice
 from diegod.builders.python.django_settings import django_storage_advice
+from diegod.builders.python.start_command import manage_file
 from diegod.builders.ruby.rails import rails_advice
-from diegod.builders.storage_advice import (
-    FIX,
-    LOSS,
-    UNKNOWN_DIRECTORY,
-    container_path,
-    is_in_volume,
-    volume_flags,
-)
+from diegod.builders.storage_advice import UNKNOWN_DIRECTORY, holds_code, storage_advice
 from diegod.contracts.builder import BuildError
+from diegod.models.definitions.container_data import unmounted_data
 
 _FRAMEWORKS = (rails_advice, laravel_advice, symfony_advice, django_storage_advice)
 #: A source with a wildcard, a variable, a URL or a here-document does not match.
 _LITERAL_PATH = re.compile(r"[\w./@+ -]+")
-_TEMPORARY = re.compile(r"/(tmp|run|cache|logs?|node_modules|vendor|var/?$)(/|$)")
-_PLACEHOLDER = re.compile(r"/(\.[^/]+|README[^/]*|index\.html)$")
 
 
 @dataclass
@@ -41,43 +34,45 @@ class _Image:
     source_directory: str = ""  # the destination of `COPY .`
     variables: dict[str, str] = field(default_factory=dict)
     volumes: list[str] = field(default_factory=list)
+    copied_paths: list[str] = field(default_factory=list)
     entrypoint: Instruction | None = None
 
 
 def dockerfile_advice(
     app: AppSource, recipe: Recipe, arguments: Mapping[str, str], is_uploaded: Callable[[str], bool]
 ) -> Iterator[str]:
-    try:
-        stages = parse_stages(recipe.path, recipe.text, arguments, "amd64")
-    except BuildError:  # the build reports it
-        return
-    image = _final_image(stages)
-    app = replace(
-        app,
-        directory=image.source_directory or image.working_directory or UNKNOWN_DIRECTORY,
-        variables={**image.variables, **app.variables},
-    )
+    stages = _stages(recipe, arguments)
+    image, app = _final_image(stages), source_in_image(app, recipe, arguments)
     yield from _missing_sources(stages, is_uploaded)
     if image.entrypoint:
         yield from _entrypoint_advice(app, image.entrypoint)
     for advise in _FRAMEWORKS:
         yield from advise(app)
-    for path in dict.fromkeys(image.volumes):
-        if _is_data_directory(app, path) and path.isprintable() and not is_in_volume(app, path):
-            yield f"The Dockerfile's VOLUME {path} is {LOSS} {FIX} {volume_flags(app, path)}"
+    declared = (x for x in image.volumes if x.startswith("/") and not holds_code(app, x))
+    for path in unmounted_data(declared, ()):
+        yield from storage_advice(app, f"The Dockerfile's VOLUME {path} is", path, is_named=True)
     if not image.volumes:
         yield from sqlite_advice(app)
 
 
-def _is_data_directory(app: AppSource, path: str) -> bool:
-    """Whether the path is suitable for a volume.
+def source_in_image(app: AppSource, recipe: Recipe, arguments: Mapping[str, str]) -> AppSource:
+    """Return the source with the paths and the variables that the Dockerfile gives it."""
+    image = _final_image(_stages(recipe, arguments))
+    # The Dockerfile may copy only the subdirectory that has the Django project.
+    likely = "" if posixpath.dirname(manage_file(app)) else image.working_directory
+    return replace(
+        app,
+        directory=image.source_directory or likely or UNKNOWN_DIRECTORY,
+        variables={**image.variables, **app.variables},
+        copied_paths=image.copied_paths,
+    )
 
-    A volume over source files would hide the changes of later pushes.
-    """
-    if not path.startswith("/") or _TEMPORARY.search(path):
-        return False
-    files = (each for each in app.paths() if not _PLACEHOLDER.search(each))
-    return not any(container_path(app, each).startswith(f"{path.rstrip('/')}/") for each in files)
+
+def _stages(recipe: Recipe, arguments: Mapping[str, str]) -> Sequence[Stage]:
+    try:
+        return parse_stages(recipe.path, recipe.text, arguments, "amd64")
+    except BuildError:  # the build reports it
+        return ()
 
 
 def _final_image(stages: Sequence[Stage]) -> _Image:
@@ -102,8 +97,10 @@ def _apply(image: _Image, instruction: Instruction, words: list[str]) -> None:
         image.variables[words[0]] = " ".join(words[1:])
     elif instruction.keyword == "ENV":
         image.variables.update(word.partition("=")[::2] for word in words)
-    elif {".", "./"} & {*instruction.context_sources} and destination.startswith("/"):
-        image.source_directory = destination
+    elif instruction.keyword in ("COPY", "ADD"):
+        image.copied_paths.append(posixpath.join(UNKNOWN_DIRECTORY, destination))
+        if {".", "./"} & {*instruction.context_sources} and destination.startswith("/"):
+            image.source_directory = posixpath.normpath(destination)
 
 
 def _missing_sources(stages: Sequence[Stage], is_uploaded: Callable[[str], bool]) -> Iterator[str]:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from diegod.builders.app_source import AppSource, readable_text
 from diegod.builders.guesses import guess
 from diegod.builders.php.project import requires_package
-from diegod.builders.storage_advice import BIND_ADVICE, container_path, is_in_volume, storage_note
+from diegod.builders.storage_advice import BIND_ADVICE, container_path, sqlite_file_advice
 from diegod.contracts.builder import Source
 
 SYMFONY = "symfony/framework-bundle"
@@ -41,9 +41,10 @@ def symfony_advice(app: AppSource) -> Iterator[str]:
     url = (app.variables if "DATABASE_URL" in given else defaults).get("DATABASE_URL", "")
     if url.startswith("sqlite:///"):
         file = url.removeprefix("sqlite:///").replace("%kernel.project_dir%", ".")
-        if not is_in_volume(app, file):
-            move = f"DATABASE_URL=sqlite:///{container_path(app, _STORAGE)}/data.db"
-            yield storage_note(app, "Symfony stores its SQLite database", _STORAGE, move)
+        what = "Symfony stores its SQLite database"
+        move = f"DATABASE_URL=sqlite:///{container_path(app, _STORAGE)}/data.db"
+        if file != ":memory:":
+            yield from sqlite_file_advice(app, what, file, _STORAGE, move)
     elif "DATABASE_URL" not in given and re.search(r"[@/](127\.0\.0\.1|localhost)[:/]", url):
         yield guess(
             f"DATABASE_URL in .env is for local development. {BIND_ADVICE} For another server, "

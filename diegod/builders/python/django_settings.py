@@ -4,16 +4,16 @@ import posixpath
 import re
 from collections.abc import Iterator
 
-from diegod.builders.app_source import AppSource, readable_text
+from diegod.builders.app_source import AppSource, readable_text, table_at, text_at
 from diegod.builders.guesses import guess
 from diegod.builders.python.django_uploads import upload_advice
+from diegod.builders.python.django_values import URL_VARIABLE, deployed_values
 from diegod.builders.python.start_command import manage_file
-from diegod.builders.storage_advice import storage_note
+from diegod.builders.storage_advice import sqlite_file_advice, storage_advice
 from diegod.contracts.builder import Source
 
 _SETTINGS_FILE = re.compile(r"([\w-]+/){0,3}(\w*settings\w*|settings/\w+)\.py")
-_IN_PROJECT = r"(?:os\.path\.join\(|str\()?BASE_DIR *[/,] *"
-_GENERATED_DATABASE = re.compile(rf"""NAME["']: *{_IN_PROJECT}["'][\w-]+\.\w+["']""")
+_MOVED = "/data/db.sqlite3"
 
 
 def _settings_paths(source: Source) -> list[str]:
@@ -60,18 +60,25 @@ def django_advice(settings: str, manage: str, has_release_command: bool) -> Iter
 
 
 def django_storage_advice(app: AppSource) -> Iterator[str]:
-    manage = manage_file(app)
-    settings = settings_text(app) if manage else ""
+    if not (manage := manage_file(app)):
+        return
+    top, settings = posixpath.dirname(manage), settings_text(app)
+    values = deployed_values(app, top)
     has_server = re.search("postgres|mysql|DATABASE_URL|database_url", settings)
-    may_use_volume = app.volume_paths and not _GENERATED_DATABASE.search(settings)
     uses_sqlite = "backends.sqlite3" in settings and not has_server
     if uses_sqlite and "DATABASE_URL" in app.variables and "env.db" not in settings:
         yield guess(
             "Django's settings use SQLite, and do not read DATABASE_URL. Add dj-database-url and "
             'psycopg[binary], and set DATABASES = {"default": dj_database_url.config()}.'
         )
-    if uses_sqlite and not may_use_volume:
-        note = storage_note(app, "Django stores its SQLite database", "/data")
-        yield f"{note} (and set NAME in DATABASES to /data/db.sqlite3)"
-    if manage:
-        yield from upload_advice(app, _settings_paths(app), posixpath.dirname(manage))
+    what, edit = "Django stores its SQLite database", f"set NAME in DATABASES to {_MOVED}"
+    database = table_at(values, "DATABASES.default")
+    file, variable = text_at(database, "NAME"), text_at(database, URL_VARIABLE)
+    if text_at(database, "ENGINE").endswith(".sqlite3") and file:
+        moves, edit = ([f"{variable}=sqlite:///{_MOVED}"], "") if variable else ([], edit)
+        if ":memory:" not in file:
+            file = posixpath.join(top, file)
+            yield from sqlite_file_advice(app, what, file, "/data", *moves, edit=edit)
+    elif uses_sqlite and not app.volume_paths:
+        yield from storage_advice(app, what, "/data", is_named=False, edit=edit)
+    yield from upload_advice(app, _settings_paths(app), top, values)

@@ -5,11 +5,13 @@ import posixpath
 import re
 import warnings
 from collections.abc import Iterator, Sequence
+from typing import Any
 
-from diegod.builders.app_source import AppSource, readable_text
-from diegod.builders.storage_advice import directory_advice, storage_note
+from diegod.builders.app_source import AppSource, readable_text, table_at, text_at
+from diegod.builders.python.django_values import deployed_module
+from diegod.builders.storage_advice import container_path, holds_code, is_in_volume, storage_advice
 
-_MODULE_VARIABLE = "DJANGO_SETTINGS_MODULE"
+_LOCAL = "django.core.files.storage.FileSystemStorage"
 _MEDIA_ROOT = re.compile(r"(?m)^[ \t]*MEDIA_ROOT *(?::[^=\n]*)?= *([^#\r\n]*)")
 _VARIABLE = re.compile(r"""(?:env\w*|get|config|env\.\w+)[(\[]["']([A-Z_]+)["']""")
 _LITERAL_PATH = re.compile(
@@ -25,33 +27,43 @@ _SETS_REMOTE_STORAGE = re.compile(
 )
 
 
-def upload_advice(app: AppSource, settings_paths: Sequence[str], top: str) -> Iterator[str]:
-    """`top` is the directory of manage.py."""
-    texts = [readable_text(app, path) for path in settings_paths]
-    deployed = _deployed_settings(app, top)
-    local = (x for x in texts if _MEDIA_ROOT.search(x) and not _is_always_remote(x, deployed))
-    values = [value.strip() for text in local for value in _MEDIA_ROOT.findall(text)]
-    if not values:
-        return
-    what = "Django stores uploads"
+def upload_advice(
+    app: AppSource, settings_paths: Sequence[str], top: str, values: dict[str, Any]
+) -> Iterator[str]:
+    """`top` is the directory of manage.py. `values` has the settings that the app runs with."""
+    what, edit = "Django stores uploads", "set MEDIA_ROOT to /data/media"
+    root = text_at(values, "MEDIA_ROOT")
+    if is_named := bool(root) and _is_local(values):
+        texts = []
+    else:
+        texts = [readable_text(app, path) for path in settings_paths]
+        deployed = readable_text(app, deployed_module(app, top))
+        local = (x for x in texts if _MEDIA_ROOT.search(x) and not _is_always_remote(x, deployed))
+        if not (found := [value for text in local for value in _MEDIA_ROOT.findall(text)]):
+            return
+        root = root or _likely_root(app, (_MEDIA_ROOT.findall(deployed) or found)[0].strip())
     if any("storages" in text for text in texts):
         what = f"Unless its settings select remote storage, {what}"
-    value = (_MEDIA_ROOT.findall(deployed) or values)[0].strip()
-    variable = next(iter(_VARIABLE.findall(value)), "")
-    literal = _LITERAL_PATH.fullmatch(value)
-    if path := literal[1] if literal else app.variables.get(variable):
-        yield from directory_advice(app, what, posixpath.join(top, path))
-    elif not app.volume_paths:
-        yield f"{storage_note(app, what, '/data')} (and set MEDIA_ROOT to /data/media)"
+    path = container_path(app, posixpath.join(top, root))
+    if root and not holds_code(app, path):
+        directory = path.removeprefix(f"{app.directory}/")
+        yield from storage_advice(app, what, directory, is_named=is_named)
+    elif not (is_in_volume(app, path) if root else app.volume_paths):
+        yield from storage_advice(app, what, "/data", is_named=is_named, edit=edit)
 
 
-def _deployed_settings(app: AppSource, top: str) -> str:
-    """Return the text of the settings module that the server loads."""
-    servers = sorted(path for path in app.paths() if path.endswith(("wsgi.py", "asgi.py")))
-    text = "".join(readable_text(app, path) for path in servers)
-    defaults = re.findall(rf"{_MODULE_VARIABLE}\W+([\w.]+)", text)
-    module = app.variables.get(_MODULE_VARIABLE) or next(iter(defaults), "")
-    return readable_text(app, posixpath.join(top, f"{module.replace('.', '/')}.py"))
+def _is_local(values: dict[str, Any]) -> bool:
+    backends = [values.get("DEFAULT_FILE_STORAGE", _LOCAL)]
+    if "STORAGES" in values:
+        has_location = "OPTIONS" in table_at(values, "STORAGES.default")
+        backends.append("" if has_location else text_at(values, "STORAGES.default.BACKEND"))
+    return all(each == _LOCAL for each in backends)
+
+
+def _likely_root(app: AppSource, expression: str) -> str:
+    if literal := _LITERAL_PATH.fullmatch(expression):
+        return literal[1]
+    return app.variables.get(next(iter(_VARIABLE.findall(expression)), ""), "")
 
 
 def _is_always_remote(*modules: str) -> bool:

@@ -1,5 +1,6 @@
 """Reports what a Rails app needs in production, with the Ruby builder or a Dockerfile. Pure."""
 
+import posixpath
 import re
 from collections.abc import Iterator
 from dataclasses import replace
@@ -19,9 +20,9 @@ from diegod.builders.ruby.gemfile import Gemfile, read_gemfile
 from diegod.builders.storage_advice import (
     BIND_ADVICE,
     container_path,
-    directory_advice,
+    has_own_directory,
     is_in_volume,
-    storage_note,
+    storage_advice,
 )
 from diegod.contracts.builder import Source
 from diegod.specs.databases.binding_values import MYSQL_SCHEMES
@@ -31,6 +32,7 @@ from diegod.specs.databases.credentials import RAILS
 _SCHEMES = {"pg": "postgres", "mysql2": "mysql2", "trilogy": "trilogy"}
 _STORAGE = "storage"
 _PRODUCTION = "config/environments/production.rb"
+_LOCAL_ROOT = re.compile(r"""(?m)^local:.*(\n .*)*\n +root:.*Rails\.root\.join\(.storage.\)""")
 _SECONDARY_SCHEMA = re.compile(r"db/(cache|queue|cable)_(schema\.rb|structure\.sql)")
 
 
@@ -117,18 +119,28 @@ def _storage_advice(app: AppSource, files: dict[str, str]) -> Iterator[str]:
     unsaved = {
         name: container_path(app, path)
         for name, path in files.items()
+        if path != ":memory:"
         if not (app.volume_paths if "<%" in path else is_in_volume(app, path))
     }
-    if unsaved:
+    is_production = app.variables.get("RAILS_ENV", "production") == "production"
+    is_named = is_production and all(files[x] and "<%" not in files[x] for x in unsaved)
+    outside = {name: x for name, x in unsaved.items() if not x.startswith(f"{storage}/")}
+    apart = {x for x in outside.values() if is_named and has_own_directory(app, x)}
+    what = "Rails stores its SQLite database"
+    for directory in sorted({*map(posixpath.dirname, apart)}):
+        yield from storage_advice(app, what, directory, is_named=True)
+    if {*unsaved.values()} - apart:
         # Before Rails 7.1, the file is in db/, where a volume would hide the migrations.
         moves = (
             f"{url_variable(name)}=sqlite3:{storage}/{name}.sqlite3"
-            for name, path in unsaved.items()
-            if not path.startswith(f"{storage}/")
+            for name, path in outside.items()
+            if path not in apart
         )
-        yield storage_note(app, "Rails stores its SQLite database and uploads", _STORAGE, *moves)
+        yield from storage_advice(app, f"{what} and uploads", _STORAGE, *moves, is_named=is_named)
     elif _may_store_uploads_locally(app) and _has_attachments(app):
-        yield from directory_advice(app, "Active Storage stores uploads", _STORAGE)
+        is_named = is_production and _has_setting(app, "active_storage.service", "local")
+        is_named &= bool(_LOCAL_ROOT.search(readable_text(app, "config/storage.yml")))
+        yield from storage_advice(app, "Active Storage stores uploads", _STORAGE, is_named=is_named)
 
 
 def _may_store_uploads_locally(app: AppSource) -> bool:

@@ -122,11 +122,13 @@ async def push(
         raise CliError("-v applies to one application. Select it with --name", USAGE)
     if dry_run:
         for target in targets:
-            is_preview = target.is_renamed or bool(options.expires_in_ms)
+            expiring = bool(options.expires_in_ms)
+            is_preview = target.is_renamed or expiring
             bindings = requested_bindings(
                 session, options.databases, target.services, is_preview=is_preview
             )
-            print_plan(session, plan_push(target, options.flags, options.unset, bindings))
+            plan = plan_push(target, options.flags, options.unset, bindings, is_preview=expiring)
+            print_plan(session, plan)
         return
     async with session.client() as client:
         for target in targets:

@@ -1,5 +1,7 @@
 """`diegod lrp run|update`: the commands that set an LRP's definition."""
 
+import asyncio
+from contextlib import suppress
 from typing import Annotated
 
 import typer
@@ -22,14 +24,18 @@ from diegod.deploy.checks.route_warnings import lost_options
 from diegod.deploy.documents.bindings import add_bindings
 from diegod.deploy.documents.lrps import store
 from diegod.deploy.lookup.workloads import find_lrp, stored_lrp
+from diegod.deploy.single_container import warn_of_unsaved_data
 from diegod.models.definitions.in_place import changed_in_place
 from diegod.models.deploy_errors import DeployError
-from diegod.models.errors import Reason
+from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.network.routes import route_name
 from diegod.models.network.traffic_rules import no_stable_instance
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp
+
+#: With --detach, the image can still be downloading.
+_IMAGE_TIMEOUT_S = 5.0
 
 
 @verb(
@@ -93,6 +99,9 @@ async def run(
             if error.reason is Reason.FAILED and (hint := flags.workload.program.image_hint()):
                 raise DeployError(error.reason, f"{error.message}. {hint}", error.details) from None
             raise
+        with suppress(DomainError, TimeoutError):  # the LRP is stored, so the command has succeeded
+            async with asyncio.timeout(_IMAGE_TIMEOUT_S):
+                await warn_of_unsaved_data(session, client, stored[0].definition)
 
 
 @verb(

@@ -27,10 +27,10 @@ from diegod.deploy.checks.grants import require_grants
 from diegod.deploy.documents.lrps import store
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.single_container import (
+    add_image_volumes,
     create_missing_volumes,
     generated_name,
     set_default_limits,
-    warn_of_unsaved_data,
 )
 from diegod.models.definitions.image_reference import from_flag, full_name
 from diegod.models.validation.admission import Work
@@ -135,8 +135,8 @@ async def run(
 
     The options mean what those of docker run do, and come before IMAGE. Without -d, the container
     is a task: the command prints its output and exits with its status, or with 125 if it could not
-    run. A service is restarted after a crash, in a new container, so keep its data in a volume.
-    Change it with `diegod lrp update`.
+    run. A service is restarted after a crash, in a new container. Only its volumes retain data,
+    and each VOLUME of the image gets one. Change it with `diegod lrp update`.
 
     Examples:
         # Open a shell
@@ -208,7 +208,7 @@ async def _run_service(
         raise CliError(f"the service {name} already exists. {fix}")
     if remove:
         session.say(f"--rm does not apply to a service. Remove it with {removal}")
-    await warn_of_unsaved_data(session, client, lrp)
+    await add_image_volumes(session, client, lrp, RandomIds().new_id())
     await create_missing_volumes(session, client, lrp, _COMMAND)
     stored = await store(session, client, lrp, at=0, cause=_COMMAND)
     if session.output in (Output.TABLE, Output.WIDE):

@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 
 from diegod.builders.base_images import plan_images, tool_images
 from diegod.contracts.builder import BuildError
+from diegod.deploy.apps.container_data import with_data_volumes
 from diegod.deploy.apps.originals import as_copy
 from diegod.deploy.apps.preparation import PreparedPush, prepare_push
 from diegod.deploy.apps.targets import PushTarget
@@ -39,6 +40,8 @@ def plan_push(
     flags: AppConfig,
     unset: Sequence[str],
     bindings: Sequence[BindingRequest] = (),
+    *,
+    is_preview: bool = False,
 ) -> PushPlan:
     """Plan a first push. Raise DeployError if it would stop before the upload."""
     notes: list[str] = []
@@ -52,6 +55,7 @@ def plan_push(
     prepared = prepare_push(target, None, flags, unset)
     if assumed and not has_variable(prepared.config, DEFAULT_ENGINE.variable):
         prepared = prepare_push(target, None, flags, unset, bindings=assumed)
+    prepared = with_data_volumes(prepared, target.name, "", is_preview=is_preview)
     notes += prepared.notes
     if services := ", ".join(each.database for each in bindings if each.place):
         notes.append(f"Of the services ({services}), only databases are bound: {NO_BROKER}.")

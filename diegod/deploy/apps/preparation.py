@@ -8,7 +8,7 @@ from pathlib import Path
 from diegod.builders.app_source import AppSource
 from diegod.builders.database_variables import JAVA_VARIABLES, database_variables
 from diegod.builders.detection import FIRST_BUILDERS
-from diegod.builders.dockerfile.advice import dockerfile_advice
+from diegod.builders.dockerfile.advice import dockerfile_advice, source_in_image
 from diegod.builders.dockerfile.recipe import Recipe, read_recipe
 from diegod.builders.selection import choose_builder
 from diegod.client.sources import SourceError, SourceTree, scan_source
@@ -65,6 +65,7 @@ class PreparedPush:
     directory: Path | None = None  # of the app. The source can be a directory above it
     member: str = ""  # the app's directory in the source, if that is a workspace
     commit: str = ""  # of the checkout
+    app: AppSource | None = None  # the source, with its place in the image
 
 
 def prepare_push(
@@ -143,6 +144,7 @@ def _from_source(
         if not source.directory.samefile(directory):
             notes.append(f"The context of {recipe.path} is {source.directory}.")
         notes += _dockerfile_notes(app, recipe, source, specified, reason)
+        app = source_in_image(app, recipe, specified.build.environment_variables)
     else:
         kept = current.builder if current and not is_new_app and flags.build.builder != AUTO else ""
         choice = choose_builder(app, builder, previous=kept)
@@ -174,6 +176,7 @@ def _from_source(
         own,
         workspace.app if workspace else "",
         commit,
+        app,
     )
 
 

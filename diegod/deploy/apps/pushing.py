@@ -4,11 +4,17 @@ import asyncio
 import shutil
 from collections.abc import Sequence
 from contextlib import nullcontext
+from copy import deepcopy
 from dataclasses import dataclass, field, replace
 
 from diegod.client import Client
 from diegod.deploy.apps.builder_grant import GrantConsent, offer_builder, require_builder
 from diegod.deploy.apps.building import build_app, wait_for_second_copy
+from diegod.deploy.apps.container_data import (
+    mount_image_volumes,
+    remove_automatic_volumes,
+    with_data_volumes,
+)
 from diegod.deploy.apps.database_requests import existing_databases, requested_bindings
 from diegod.deploy.apps.database_roles import follow_moves, roles_for
 from diegod.deploy.apps.locked_app import LockedApp
@@ -28,7 +34,7 @@ from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.apps.bindings import BindingRequest, app_bindings
 from diegod.specs.apps.config import commands_of, process_of
-from diegod.specs.apps.definitions import DOCKERFILE_BUILDER
+from diegod.specs.apps.definitions import DOCKERFILE_BUILDER, has_own_image
 from diegod.specs.apps.procfile import RELEASE, WEB
 from diegod.specs.apps.profile_scripts import profile_prefix
 from diegod.v1.app_pb2 import AppConfig, GetAppReply, GitCommit, Release
@@ -49,6 +55,7 @@ class PushOptions:
     grant: GrantConsent | None = None  # whether to add the grant for a builder cell
     commit: GitCommit | None = None  # set by a deployment from Git, whose credential is limited
     manages_roles: bool = True  # False: the database roles exist, and remain
+    is_preview: bool = False  # of a Git branch
 
 
 async def push_app(
@@ -60,19 +67,27 @@ async def push_app(
         lrps = found.lrps if found else ()
         adapted, notes = target, list[str]()
         own = base.config if base and base.state == Release.CURRENT else AppConfig()
+        if is_new := base is None or base.state != Release.CURRENT:
+            base = deepcopy(base)
+            for config in (present, base.config) if base else (present,):
+                remove_automatic_volumes(config, target.name, domain)
         if original is not None:
             schedules = [each.name for each in present.schedules]
             adapted, notes = as_copy(target, own, options.flags, schedules)
         prepared = await asyncio.to_thread(
             prepare_push, adapted, base, options.flags, unset, present, bindings, lrps
         )
+        if is_new:
+            is_preview = options.is_preview or _expires(options, found or GetAppReply())
+            prepared = with_data_volumes(prepared, target.name, domain, is_preview=is_preview)
         if original is not None:
             prepared.config.original.CopyFrom(original)
             notes += protection_notes(original, target.name, prepared.config, own)
         return replace(prepared, notes=[*prepared.notes, *notes])
 
     # The directory is read before the lock, so that a directory without an app creates none.
-    found = await or_none(client.apps.get(target.name, domain=caller_domain(client)))
+    domain = caller_domain(client)
+    found = await or_none(client.apps.get(target.name, domain=domain))
     current = usable_release(found) if found and usable_release(found).app else None
     present = await _present_settings(client, found or GetAppReply())
     bindings = await _bindings(caller, client, target, options, found or GetAppReply())
@@ -121,11 +136,14 @@ async def _provide_builder(
 async def _bindings(
     caller: Caller, client: Client, target: PushTarget, options: PushOptions, found: GetAppReply
 ) -> list[BindingRequest]:
-    given = options.expires_in_ms
-    expires = found.app.HasField("expires_at") if given is None else given > 0
-    is_preview = target.is_renamed or expires
+    is_preview = target.is_renamed or _expires(options, found)
     requests = requested_bindings(caller, options.databases, target.services, is_preview=is_preview)
     return await existing_databases(caller, client, requests)
+
+
+def _expires(options: PushOptions, found: GetAppReply) -> bool:
+    given = options.expires_in_ms
+    return found.app.HasField("expires_at") if given is None else given > 0
 
 
 async def _present_settings(client: Client, found: GetAppReply) -> AppConfig:
@@ -197,6 +215,12 @@ async def _build_and_deploy(
     else:
         commit_id = release.commit.id or prepared.commit
         release.image = await build_app(app, prepared, commit_id, no_cache=options.no_cache)
+    if app.current is None and has_own_image(release):
+        paths = await app.caller.patient(app.client).images.volumes(
+            release.image, domain=app.domain
+        )
+        for note in mount_image_volumes(prepared, release.config, app.name, app.domain, paths):
+            app.detail(f"note: {note}")
     await deployment.deploy(
         with_release_command=options.with_release_command, allow_5xx=options.allow_5xx
     )

@@ -39,6 +39,7 @@ from diegod.deploy.compose.project_parts import build_images, import_images, orp
 from diegod.deploy.compose.published_images import prefer_published
 from diegod.deploy.compose.settled_services import settled_guids
 from diegod.deploy.compose.start_order import DeploymentOrder, plan_order
+from diegod.deploy.compose.storage.container_files import restart_notes
 from diegod.deploy.compose.storage.host_mounts import adapt_host_mounts
 from diegod.deploy.compose.storage.image_volumes import ImageVolumeReader
 from diegod.deploy.compose.storage.local_files import (
@@ -314,7 +315,10 @@ class _Deployment:
         hint = "not in the file; use --remove-orphans to remove it"
         for lrp in changes.orphans:
             caller.note(f"{name_of(lrp)}: {'remove' if self.options.remove_orphans else hint}")
-        for note in closing_notes(changes.plans):
+        for note in (
+            *closing_notes(changes.plans),
+            *restart_notes(changes.documents, changes.plans),
+        ):
             caller.note(note)
         if self.options.dry_run:
             return

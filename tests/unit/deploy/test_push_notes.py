@@ -359,8 +359,8 @@ def test_other_contents_of_app_json_do_not_stop_a_push(text, note):
 @pytest.mark.parametrize(
     "files",
     [
-        RAILS,
-        LARAVEL,
+        {**RAILS, "config/database.yml": "production:\n  database: <%= ENV['FILE'] %>"},
+        {**LARAVEL, "config/database.php": "'default' => chosen_database()"},
         {**SYMFONY, "migrations/a.php": ""},
         {**DJANGO, "a/settings.py": "DEBUG = True\nMEDIA_ROOT = 'media'\nA = 'backends.sqlite3'"},
         {**package_json(dependencies={"sqlite3": "5"}), "server.js": ""},

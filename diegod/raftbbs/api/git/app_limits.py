@@ -6,6 +6,7 @@ from functools import cached_property
 from diegod.models.databases.names import binding_secret
 from diegod.models.definitions.backend_choice import AUTO, chosen_backend
 from diegod.models.definitions.built_images import built_reference
+from diegod.models.definitions.container_data import is_automatic_name
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.apps import app_key, lrp_name
 from diegod.models.network.claims import ANY_HOST
@@ -164,6 +165,7 @@ class AppLimits:
             missing = [each for each in missing if not self._is_new_volume(each)]
         elif missing:
             missing = [each for each in missing if each not in self._passwords_of_apps]
+            missing = [each for each in missing if not self._is_automatic_volume(each)]
         connection, verb = self.scope.connection, "previews" if self.scope.is_preview else "connect"
         hints = ", ".join(attach_hint(each, is_copy=is_copy) for each in missing)
         require(
@@ -184,6 +186,12 @@ class AppLimits:
     def _is_new_volume(self, used: str) -> bool:
         name = used.partition("volume ")[2].partition("/")[0]
         return name.startswith(f"{self.app.name}-") and self.state.volume(name) is None
+
+    def _is_automatic_volume(self, used: str) -> bool:
+        """Whether it is a volume that only the first release of this app gets for its data."""
+        kind, _, name = used.removeprefix("read-only ").partition(" ")
+        is_first = kind == "volume" and not self.app.current_release
+        return is_first and is_automatic_name(self.app.domain, self.app.name, name)
 
     def check_config(self, config: AppConfig) -> None:
         self.check_names(used_names(config), is_copy=config.is_copy)

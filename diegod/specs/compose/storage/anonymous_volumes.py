@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from pathlib import PurePosixPath
 
 from diegod.models import limits
+from diegod.models.definitions.container_data import BUILD_OUTPUTS
 from diegod.models.definitions.image_volumes import enclosing_volume
 from diegod.models.network.workload_names import guid_of
 from diegod.models.validation.admission import Work
@@ -22,11 +23,6 @@ from diegod.v1.definition_pb2 import LrpDefinition, VolumeMount
 from diegod.v1.record_pb2 import Volume
 
 _DIGEST_BYTES = 4
-#: Directories that a build fills. Their anonymous volume exists to show the image's files below a
-#: bind mount of the source code, and a persistent one would hide those of every later build.
-_BUILD_OUTPUTS = frozenset(
-    {"node_modules", "bower_components", ".next", ".nuxt", "vendor", ".venv", "venv", "__pycache__"}
-)
 
 
 def add_anonymous(service: ComposeService, entry: MountEntry) -> None:
@@ -98,7 +94,8 @@ def make_ephemeral(definition: Work) -> None:
 
 
 def _is_build_output(service: ComposeService, path: str) -> bool:
-    return service.build is not None and PurePosixPath(path).name in _BUILD_OUTPUTS
+    """Its anonymous volume exists to show the image's files below a bind mount of the source."""
+    return service.build is not None and PurePosixPath(path).name in BUILD_OUTPUTS
 
 
 def _stays_ephemeral(service: ComposeService, entry: MountEntry) -> bool:
