@@ -36,6 +36,7 @@ from diegod.cellruntime.core.keys import InstanceKey, task_handle_prefix
 from diegod.cellruntime.core.lifecycle import BUSY, LEAVING, MAY_RUN, NOT_STARTED, State
 from diegod.cellruntime.core.machine import CellMachine
 from diegod.cellruntime.core.states import CellFacts
+from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.counters import ContainerCounters
 from diegod.cellruntime.disk.build_watch import BuildWatch
 from diegod.cellruntime.disk.disk_watch import DiskWatch
@@ -127,6 +128,7 @@ class Agent:
             containers=self,
             volume_users=self.volumes_in_use,
             check_host_access=partial((parts.host_guard or HostGuard()).check, self._cell),
+            stopping_app=self._stopping_app,
             emit=self._emit,
             note=lambda note: self._story.put(note, host.clock.wall()),
         )
@@ -287,6 +289,12 @@ class Agent:
             for handle, container in self.machine.containers.items()
             if container.state in MAY_RUN and not container.ended
         }
+
+    def _stopping_app(self, handle: str) -> ContainerWork | None:
+        container = self.machine.containers.get(handle)
+        if container is None or not (container.is_stopping and container.start_issued):
+            return None
+        return container.work() if container.definition and container.definition.app else None
 
     def volumes_in_use(self) -> Mapping[str, Collection[str]] | None:
         """Map each volume name to the handles of the containers that mount it.

@@ -50,6 +50,7 @@ from diegod.contracts.backend import (
 )
 from diegod.models.definitions.built_images import builds_image
 from diegod.models.definitions.file_layers import layer_references
+from diegod.models.errors import DomainError
 
 #: Containers that a cell creates concurrently. It destroys as many concurrently; each operation
 #: starts processes.
@@ -69,6 +70,8 @@ class AgentLink:
     containers: ReachableContainers | None = None
     volume_users: backup_tasks.VolumeUsers = lambda: None
     check_host_access: Callable[[ContainerWork], None] = lambda work: None
+    #: Returns the workload of an app's instance that the BBS has requested to stop.
+    stopping_app: Callable[[str], ContainerWork | None] = lambda handle: None
     emit: Callable[[e.Event], None] = lambda event: None
     note: Callable[[Note], None] = lambda note: None
 
@@ -311,8 +314,14 @@ class Executor:
             self._waiting.pop(instruction.handle, None)
 
     async def _signal(self, instruction: i.Signal) -> None:
+        with suppress(DomainError, OSError):  # `_destroy` tries again
+            await self._record_files(instruction.handle)
         await self.pauses.wait(instruction.handle)
         await self._backends.of(instruction.handle).signal(instruction.handle, instruction.signal)
+
+    async def _record_files(self, handle: str) -> None:
+        if self._parts.saved_files is not None and (work := self._agent.stopping_app(handle)):
+            await self._parts.saved_files.record(work)
 
     async def _read_result(self, instruction: i.ReadResult) -> e.Event:
         try:
@@ -349,6 +358,9 @@ class Executor:
         self._created_directories.pop(handle, None)
         await self._host.directories.keep_log(handle)
         await self.pauses.wait(handle)
+        if self._parts.saved_files is not None:
+            await self._record_files(handle)
+            await self._parts.saved_files.save(handle, self._backends.of(handle), self._beginning)
         async with self._destroying:
             await self._backends.of(handle).destroy(handle)
         await self._host.directories.discard(handle)

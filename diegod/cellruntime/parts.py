@@ -17,6 +17,7 @@ from diegod.cellruntime.interfaces import (
 from diegod.cellruntime.layers.store import LayerStore
 from diegod.cellruntime.services.service import CellServices
 from diegod.cellruntime.volumes.manager import CellVolumes
+from diegod.cellruntime.volumes.saved_files import SavedFiles
 from diegod.contracts.backend import (
     Owner,
 )
@@ -49,6 +50,7 @@ class CellParts:
     layers: LayerStore | None = None
     builds: Builds | None = None
     volumes: CellVolumes | None = None
+    saved_files: SavedFiles | None = None
     actions: ContainerActions | None = None
     services: CellServices | None = None
     sockets: ContainerSockets | None = None

@@ -7,6 +7,7 @@ container's main process.
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from socket import socket
 from typing import Protocol, runtime_checkable
 
@@ -177,6 +178,18 @@ class SupportsFileAccess(Protocol):
         """Return access to the file system of a running container, including its mounts.
 
         Raise BackendError if the container is not running.
+        """
+
+
+@runtime_checkable
+class CopiesDirectories(Protocol):
+    """Optional: retain an app's files when their path gets a volume."""
+
+    async def copy_directory(self, handle: str, path: str, to: Path) -> None:
+        """Copy a directory of a container that has exited to `to`, which does not exist yet.
+
+        Retain modes, links, and the owners that the container sees. Create nothing if the container
+        or the directory does not exist. Raise BackendError or OSError if the copy is incomplete.
         """
 
 

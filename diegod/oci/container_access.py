@@ -1,7 +1,9 @@
 """Attaches to containers, and reads their files, logs and usage."""
 
 import asyncio
+import stat
 from collections.abc import Collection, Mapping, Sequence
+from pathlib import Path
 
 from diegod.contracts.backend import (
     BackendError,
@@ -9,12 +11,13 @@ from diegod.contracts.backend import (
 )
 from diegod.contracts.exec import FileAccess, StandardStreams, Usage
 from diegod.contracts.log_format import LOG_FILE
-from diegod.oci import private, rootfs, standard_input, usage
+from diegod.oci import private, rootfs, standard_input, usage, userns
 from diegod.oci.conmon import Files
 from diegod.oci.record import bundle_of
 from diegod.oci.running import parent_command
 from diegod.oci.state import OciState
 from diegod.rootfs import within
+from diegod.rootfs.volume_content import copy_directory
 
 
 class OciAccess(OciState):
@@ -57,6 +60,13 @@ class OciAccess(OciState):
             return await asyncio.to_thread(within.read_beginning, root, path, bytes_max)
         except OSError as error:
             raise BackendError(f"cannot read {path}: {error.strerror}") from None
+
+    async def copy_directory(self, handle: str, path: str, to: Path) -> None:
+        directory, own = self._records.directory(handle), self._names.own_ids(handle)
+        root = rootfs.rootfs_of(bundle_of(directory)) if directory else None
+        ids = userns.OwnIds(own, self._state_dir / "owners") if own.exists() else userns.HostIds()
+        if root is not None and root.is_mount() and stat.S_ISDIR(within.mode(root, path) or 0):
+            await asyncio.to_thread(copy_directory, root, path, to, ids.chown_for_bind)
 
     async def renew_secrets(self, handle: str, files: Sequence[SecretFile]) -> bool:
         directory = self._records.directory(handle)

@@ -40,6 +40,7 @@ from diegod.raftbbs.api.internal.replicated_volumes import ReplicatedVolumeServi
 from diegod.raftbbs.api.internal.ring import RingService
 from diegod.raftbbs.api.internal.route_users import RouteUserService
 from diegod.raftbbs.api.internal.routers import RouterService
+from diegod.raftbbs.api.internal.saved_files import SavedFilesService
 from diegod.raftbbs.api.internal.traffic import TrafficService
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.api.relays.access_logs import AccessLogRelay
@@ -226,6 +227,7 @@ def handlers(
         **VolumeService(handle, dialer, wall).handlers(),
         **DeletedDataService(handle).handlers(),
         **ReplicatedVolumeService(handle, wall).handlers(),
+        **SavedFilesService(handle).handlers(),
         **VolumeRepositoryService(handle, wall).handlers(),
         **VolumeBackupLists(handle, dialer).handlers(),
         **LrpService(handle, images, instances).handlers(),

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from diegod.contracts.backend import BackendError, ContainerBackend, ContainerSpec
+from diegod.contracts.exec import CopiesDirectories
 from diegod.testing.backend_bench import Bench
 from diegod.testing.suite_fixtures import SuiteFixtures
 
@@ -45,6 +46,22 @@ class FileSuite(SuiteFixtures):
     ) -> None:
         """`read_file` returns a file that the process wrote."""
         assert await self._left(bench, backend, "echo 42 > $F") == b"42\n"
+
+    async def test_a_directory_is_copied_after_the_exit(
+        self, bench: Bench, backend: ContainerBackend, tmp_path: Path
+    ) -> None:
+        """`copy_directory` retains content, modes and links, and ignores a missing directory."""
+        if not isinstance(backend, CopiesDirectories):
+            return
+        script = "mkdir -p /tmp/d/a; cd /tmp/d; echo 42 >a/f; ln -s /etc link; chmod 750 ."
+        spec, copy = bench.spec("/bin/sh", "-c", script), tmp_path / "copy"
+        await bench.run(backend, spec)
+        for path in ("/tmp/absent", "/tmp/d/a/f"):  # noqa: S108
+            await backend.copy_directory(spec.handle, path, copy)
+            assert not copy.exists()
+        await backend.copy_directory(spec.handle, "/tmp/d", copy)  # noqa: S108
+        assert (copy / "a/f").read_text() == "42\n"
+        assert ((copy / "link").readlink(), copy.stat().st_mode & 0o777) == (Path("/etc"), 0o750)
 
     async def test_also_when_it_has_failed(self, bench: Bench, backend: ContainerBackend) -> None:
         """The file is readable after the process has failed."""

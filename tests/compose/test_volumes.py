@@ -201,7 +201,8 @@ def test_an_existing_anonymous_volume_stays_mounted_below_a_named_one(dev, tmp_p
 def test_run_stores_a_nested_image_volume_or_warns(dev: Dev, tmp_path: Path, is_volume) -> None:
     project, name = Project(dev, tmp_path, "default"), "saved" if is_volume else "unsaved"
     mount = "outer:/srv" if is_volume else "type=bind,source=shared,target=/srv"
-    started = dev.run("run", "-d", "--name", name, "-v", mount, "nested:1", "sleep", "1000")
+    flags = ("-v", mount, "--image", "nested:1")
+    started = dev.run("lrp", "run", name, *flags, "--", "sleep", "1000")
     assert ("/srv/db" in started.succeeded().err) != is_volume
     project.sh(name, "echo 42 >/srv/db/table")
     if not is_volume:

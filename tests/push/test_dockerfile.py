@@ -286,7 +286,8 @@ def test_an_admin_grants_a_builder_cell_with_push_and_with_connect(shared_shop):
     assert "on a builder cell" in cluster.push("image", "-d", "other", "--grant")
 
     app = GitApp(cluster, dev_forge(cluster), "image")
-    app.commit("from a Dockerfile", files | {"Procfile": "release: true\n"})
+    with_volume = {"Dockerfile": files["Dockerfile"] + "\nVOLUME /state\n"}
+    app.commit("from a Dockerfile", files | {"Procfile": "release: true\n"} | with_volume)
     assert "config set grants" in app.connect("-v", "pictures:/data").err
     assert app.deployments()[0]["result"]["needs_builder"]
     connect = (cluster.dev.terminal, "app", "connect", "image")
@@ -300,6 +301,7 @@ def test_an_admin_grants_a_builder_cell_with_push_and_with_connect(shared_shop):
         expect("http://image.default.localhost")
         assert process.wait(60) == 0
     cluster.await_text("image.default", "from a Dockerfile")  # `other` has the short name
+    assert "image-state-" in cluster.run("volume", "ls", "-o", "name").out
     app.run("deploy", "--grant").succeeded()
 
     web = {"docker": {"image": "busybox:1"}, "command": "httpd -f -p $PORT -h /etc"}

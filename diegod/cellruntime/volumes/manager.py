@@ -460,6 +460,10 @@ class CellVolumes:
 
         await self._run_blocking(keep)
 
+    async def directory(self, name: str, index: int, domain: str) -> VolumeDirectory:
+        """Return a directory as for a container. Raises DomainError and BackendError."""
+        return await self._provide(name, index, domain)
+
     async def _provide(self, name: str, index: int, domain: str) -> VolumeDirectory:
         volume = await self._records.use(name, index, domain, "")
         known, marker = directory_of(volume, index), Marker.of(volume, index)

@@ -13,6 +13,7 @@ from diegod.cellruntime.core.machine import CellMachine
 from diegod.cellruntime.core.work import Definition
 from diegod.cellruntime.volumes.backups.freezer import PauseError, control_file, frozen
 from diegod.contracts.backend import BackendError, ContainerBackend
+from diegod.contracts.exec import FileAccess, SupportsFileAccess
 from diegod.v1.record_pb2 import ActualLrp
 
 #: The name of a volume, and the index of one of its directories.
@@ -75,6 +76,15 @@ class DirectoryUsers:
             if isinstance(each.key, InstanceKey)
             if each.definition and each.definition.volume_mounts
         }
+
+    def app_instances(self) -> list[Container]:
+        apps = (each for each in self._running() if each.definition and each.definition.app)
+        return [each for each in apps if not each.is_task and each.started_boottime_s]
+
+    async def open_files(self, handle: str) -> FileAccess | None:
+        """Raises BackendError if the container has no process."""
+        backend = self._backend_of(handle)
+        return await backend.open_files(handle) if isinstance(backend, SupportsFileAccess) else None
 
     def active_row(self, handle: str) -> ActualLrp | None:
         """Return the record of an instance, unless it is being stopped."""

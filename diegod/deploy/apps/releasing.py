@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
+from diegod.deploy.apps.added_volumes import retain_running_files
 from diegod.deploy.apps.database_moments import take_moments
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.preflight import check_definitions
@@ -74,6 +75,7 @@ class Deployment:
         await create_volumes(self.app, self.release.config, definitions, present)
         if not allow_5xx and self.app.current is not None:
             await self._require_working_page(definitions[0], present.get(self.app.name))
+        await retain_running_files(self.app, definitions, present)
         if with_release_command:
             self.release.database_moments.extend(await take_moments(self.app, self.release.config))
         self.release = await self.app.lock.add_release(self.release, replace_settings=True)

@@ -106,8 +106,6 @@ async def create_volumes(
             volume = deepcopy(given.get(name, VolumeDefinition(name=name)))
             volume.domain = app.domain
             await store_volume(app.caller, app.client, volume, app.cause)
-        if app.current is not None:
-            app.detail("note: files that the running instances have at that path are not copied")
     await place_volumes_together(app.client, definitions, app.cause)
 
 

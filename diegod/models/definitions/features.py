@@ -87,6 +87,8 @@ PORT_FILTER = "port-filter"
 SHARED_NETWORKS = "shared-networks"
 #: The cell stores a `VOLUME` of the image in the volume that is mounted above it.
 NESTED_IMAGE_VOLUMES = "nested-image-volumes"
+#: The cell saves the files of an app's instance when their path gets a volume.
+SAVED_FILES = "saved-files"
 #: The cell applies `Domain.confined`.
 CONFINED_DOMAINS = "confined-domains"
 #: The cell applies `NetworkPolicy.isolate_new_domains` and `PortMapping.inferred`.
@@ -238,7 +240,7 @@ _FEATURE_BY_ROUTE_FIELD: Mapping[str, str] = {
 CELL_FEATURES = frozenset(
     {
         *_FEATURE_BY_FIELD.values(),
-        VOLUME_REFILLS,
+        *(VOLUME_REFILLS, SAVED_FILES),
         *_PREDICATE_BY_FEATURE,
         *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS, PORT_FILTER),
         *(DETACHED_EXEC, FILE_CONTENT, NESTED_IMAGE_VOLUMES, CONFINED_DOMAINS, API_SOCKET),

@@ -35,10 +35,12 @@ from diegod.cellruntime.logs.service import LogService
 from diegod.cellruntime.parts import AgentHost, CellParts
 from diegod.cellruntime.process_backend.processes import boot_id
 from diegod.cellruntime.records.store import FileRecords
+from diegod.cellruntime.volumes.container_data import ContainerData
 from diegod.cellruntime.volumes.copies import VolumeCopies
 from diegod.cellruntime.volumes.database_watch import DatabaseWatch
 from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.cellruntime.volumes.replication.service import VolumeReplicaService
+from diegod.cellruntime.volumes.saved_files import SavedFiles
 from diegod.cellruntime.volumes.unsaved_data import UnsavedData
 from diegod.config.schema import Settings
 from diegod.contracts.backend import BackendError, ContainerBackend
@@ -173,12 +175,19 @@ class AssembledCell:
         )
         guarded = [*protected, *map(Path, _KERNEL_DIRECTORIES)]
         self._api_socket = ApiSocket(data / "api", self._member_addresses)
+        self._saved_files = SavedFiles(
+            self.data / "saved_files",
+            self._volumes,
+            self._volume_records.next_mounts,
+            self._images.held_by,
+        )
         parts = CellParts(
             api_socket=self._api_socket,
             images=self._images,
             layers=self._layers,
             builds=self._builds,
             volumes=self._volumes,
+            saved_files=self._saved_files,
             actions=self._actions,
             services=self.services,
             sockets=KernelSockets(self.services.is_container) if sys.platform == "linux" else None,
@@ -277,7 +286,11 @@ class AssembledCell:
         self._unsaved = UnsavedData(self.agent.directory_users, self._images.held_by)
         for source in (self._replication, self._volumes, self._image_copies, self._unsaved):
             alarms.add_source(source.alarms)
-        alarms.add_source(self._databases.alarms)
+        self._container_data = ContainerData(
+            self.agent.directory_users, self._images.held_by, self.clock
+        )
+        for other in (self._databases, self._saved_files, self._container_data):
+            alarms.add_source(other.alarms)
 
     def _disk_service(self) -> CellDiskService:
         node_data, backends = Path(self.settings.node.data_dir), self.settings.cell.backends
@@ -317,6 +330,7 @@ class AssembledCell:
             *(self._forwarder.keep_forwarding, self._api_socket.keep_serving),
             *(self._cleaner.keep_watching, self._traffic.keep, self._builds.keep_cleaning),
             *(self._backups.keep, self._refills.keep, self._unsaved.keep_checking),
+            self._container_data.keep_checking,
             *(self._databases.keep_reading, self._history.keep_recording, self._backups.keep_space),
         ]
 

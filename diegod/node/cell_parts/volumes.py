@@ -13,6 +13,7 @@ from diegod.internal.v1.command_pb2 import (
     TakeVolumeFolder,
     UseVolume,
 )
+from diegod.internal.v1.saved_files_pb2 import ListNextMountsRequest
 from diegod.internal.v1.volume_backup_pb2 import (
     OpenVolumeRepositoryReply,
     OpenVolumeRepositoryRequest,
@@ -23,10 +24,11 @@ from diegod.internal.v1.volume_replication_pb2 import (
 )
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.client import ClusterClient
-from diegod.rpc.methods.internal import ReplicatedVolumeApi, VolumeRepositoryApi
+from diegod.rpc.methods.internal import ReplicatedVolumeApi, SavedFilesApi, VolumeRepositoryApi
 from diegod.rpc.methods.resources import VolumeApi
 from diegod.rpc.polled_list import AGE_S_MAX, PolledList
 from diegod.rpc.ring import RingClient
+from diegod.v1.definition_pb2 import VolumeMount
 from diegod.v1.record_pb2 import Volume
 from diegod.v1.volume_pb2 import ListVolumesReply, ListVolumesRequest, VolumeStatus
 
@@ -109,6 +111,15 @@ class VolumesOfBbs:
     async def list_replicated(self, names: Collection[str]) -> ListReplicatedVolumesReply:
         request = ListReplicatedVolumesRequest(names=names)
         return await ReplicatedVolumeApi.LIST.call(self._client, request)
+
+    async def next_mounts(self, instance_guid: str) -> Sequence[VolumeMount]:
+        request = ListNextMountsRequest(instance_guid=instance_guid)
+        try:
+            return (await SavedFilesApi.LIST_NEXT_MOUNTS.call(self._client, request)).mounts
+        except DomainError as error:
+            if error.reason is Reason.UNIMPLEMENTED:  # For 0.6 only: its members lack the method
+                return ()
+            raise
 
     async def open_repository(
         self, request: OpenVolumeRepositoryRequest

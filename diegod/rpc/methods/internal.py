@@ -11,6 +11,7 @@ from diegod.internal.v1 import (
     node_history_pb2,
     raft_pb2,
     ring_pb2,
+    saved_files_pb2,
     volume_backup_pb2,
     volume_copy_pb2,
     volume_replication_pb2,
@@ -64,6 +65,14 @@ class ReplicatedVolumeApi:
         volume_replication_pb2.ListReplicatedVolumesRequest,
         volume_replication_pb2.ListReplicatedVolumesReply, frozenset({"cell"}), 2.0,
         repeatable=True,
+    )  # fmt: skip
+
+
+class SavedFilesApi:
+    LIST_NEXT_MOUNTS = Method(
+        "diegod.internal.v1.SavedFilesService/ListNextMounts",
+        saved_files_pb2.ListNextMountsRequest, saved_files_pb2.ListNextMountsReply,
+        frozenset({"cell"}), 2.0, repeatable=True,
     )  # fmt: skip
 
 

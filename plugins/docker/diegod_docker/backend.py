@@ -525,6 +525,11 @@ class DockerBackend:
             raise BackendError(f"cannot read {path}: container {handle} does not exist")
         return await files.read_beginning(self._engine, record.container, path, bytes_max)
 
+    async def copy_directory(self, handle: str, path: str, to: Path) -> None:
+        record = self._records.load(handle)
+        if record is not None and record.container:
+            await files.copy_directory(self._engine, record.container, path, to)
+
     # --- removal ---
 
     async def destroy(self, handle: str) -> None:

@@ -3,11 +3,12 @@
 The engine resolves links as the container would, and never follows one out of the container.
 """
 
+import asyncio
 import base64
 import io
 import json
 import tarfile
-from pathlib import PurePosixPath
+from pathlib import Path, PurePosixPath
 
 from diegod.contracts.backend import BackendError
 
@@ -16,7 +17,7 @@ from diegod_docker.engine import DockerEngine
 
 _PATH_STAT = "X-Docker-Container-Path-Stat"
 #: File type bits of Go's `os.FileMode`, which the engine reports.
-_LINK = 1 << 27
+_LINK, _DIRECTORY = 1 << 27, 1 << 31
 _TYPE_BITS = 0x8F280000  # every type except a regular file: directory, link, device, pipe, socket …
 _LINKS_MAX = 8
 _UNRESOLVABLE = ("not a directory", "too many l", "file name too long")
@@ -47,6 +48,28 @@ async def read_beginning(
         first = files.next()
         content = files.extractfile(first) if first is not None else None
         return content.read(bytes_max) if content is not None else None
+
+
+async def copy_directory(engine: DockerEngine, container: str, path: str, to: Path) -> None:
+    """Unpack the directory's archive into `to`. The final dot follows a link to a directory."""
+    seen = await _stat_path(engine, container, f"{path}/.")
+    if seen is None or not seen[0] & (_DIRECTORY | _LINK):
+        return
+    to.mkdir()
+    command = ("tar", "--numeric-owner", "-xpf", "-", "-C", str(to))
+    tar = await asyncio.create_subprocess_exec(*command, stdin=asyncio.subprocess.PIPE)
+    assert tar.stdin is not None
+    try:
+        request = engine.request("GET", f"/containers/{container}/archive", {"path": f"{path}/."})
+        async with request as response:
+            async for chunk in response.content.iter_any():
+                tar.stdin.write(chunk)
+                await tar.stdin.drain()
+    finally:
+        tar.stdin.close()
+        status = await tar.wait()
+    if status:
+        raise BackendError(f"cannot copy {path}: tar exited with status {status}")
 
 
 async def _resolve_dot_dot(engine: DockerEngine, container: str, path: str) -> str:

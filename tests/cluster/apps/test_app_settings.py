@@ -1,12 +1,14 @@
 """An app retains its volumes, protection and schedules through pushes and rollbacks."""
 
 import json
+import shutil
 
 import pytest
 
 from diegod.cli.terminal.errors import NOT_FOUND
 from tests.cluster.pushed_app import WAIT_S, PushedApp, push_cluster
 from tests.cluster.waiting import until
+from tests.compose.cases import images
 
 pytestmark = [pytest.mark.long, pytest.mark.root, pytest.mark.timeout(400)]
 
@@ -171,6 +173,55 @@ def test_a_push_replaces_the_app_of_another_project_only_with_its_name(app, tmp_
     other.push("--name", "site").succeeded()
     other.push().succeeded()
     assert (app.push().status, app.response()) == (4, "blog")
+
+
+#: It writes a last row while it stops.
+WRITER = """#!/bin/sh
+mkdir -p media; trap 'echo last >>media/rows; exit' TERM
+./serve & wait"""
+
+
+@pytest.mark.ci
+def test_an_added_volume_has_the_files_of_the_instance_even_if_the_release_fails(app):
+    app.write("start", WRITER).chmod(0o755)
+    app.write("Procfile", "web: ./start")
+    app.push().succeeded()
+    app.run("exec", "site", "--", "sh", "-c", "echo first >media/rows").succeeded()
+    warning = "app site stores data in /app/media"
+    until("status names the app", lambda: warning in app.run("status").out, WAIT_S)
+    app.run("status", "--check").succeeded()
+
+    app.write("Procfile", "web: ./start\nrelease: echo migrated >>media/rows; exit 1")
+    assert "the release command" in app.push("-v", "rows:/app/media").err
+    assert read(app, "site", "media/rows") == ["first", "last", "migrated"]
+    assert app.response() == "one"
+    until("status has no warning", lambda: warning not in app.run("status").out, WAIT_S)
+
+
+@pytest.mark.parametrize("has_conflict", [False, True])
+def test_the_files_of_several_instances_are_merged_or_set_aside(app, has_conflict):
+    app.push("-n", "2").succeeded()
+    for index in "01":
+        script = f"mkdir -p files/a; echo {index} >files/a/{'same' if has_conflict else index}"
+        app.run("exec", f"site/{index}", "--", "sh", "-c", script).succeeded()
+    app.push("-v", f"files-{has_conflict}:/app/files").succeeded()
+    found = app.run("exec", "site/0", "--", "sh", "-c", "cat files/a/*").succeeded().out.split()
+    for copy in app.cluster.dev.directory.glob("**/saved_files/*/0"):
+        until("status names the copy", lambda at=copy: str(at) in app.run("status").out, WAIT_S)
+        found += [each.read_text().strip() for each in copy.glob("a/*")]
+        shutil.rmtree(copy.parent)
+    assert sorted(found) == ["0", "1"]
+
+
+def test_the_volume_of_an_image_survives_a_restart_of_a_new_app(app, tmp_path):
+    archive = dict(map(reversed, images.archives(tmp_path)))["database:1"]
+    app.run("image", "import", str(archive), "--name", "ledger:1").succeeded()
+    settings = "docker: {image: 'ledger:1'}, command: sleep 1000, health-check-type: process"
+    app.write("manifest.yml", f"applications: [{{name: site, no-route: true, {settings}}}]")
+    assert "/data gets a volume" in app.push().succeeded().err
+    app.run("exec", "site", "--", "sh", "-c", "echo 42 >/data/row").succeeded()
+    app.run("app", "env", "site", "A=1").succeeded()
+    assert read(app, "site", "/data/row") == ["42"]
 
 
 def test_a_volume_survives_a_rollback_and_is_not_shared_by_accident(app):

@@ -71,16 +71,19 @@ def test_run_with_detach_creates_a_service(dev: Dev, domain: tuple[str, str]) ->
     assert "site.localhost/" in routes.split()
 
 
-def test_a_service_gets_a_name_and_a_warning_about_its_data(
-    dev: Dev, domain: tuple[str, str]
-) -> None:
+def test_a_service_gets_a_name_and_a_volume_for_its_data(dev: Dev, domain: tuple[str, str]) -> None:
     done = dev.run("run", "-dit", *domain, "run-database:1").succeeded()
     assert re.fullmatch("run-database-[0-9a-z]{8}\n", done.out)
-    assert f"add -v {done.out.strip()}-data:/data" in done.err
+    name = done.out.strip()
+    dev.run("exec", *domain, name, "--", "sh", "-c", "echo 42 >/data/row").succeeded()
+    dev.run("lrp", "restart", *domain, name).succeeded()
+    assert dev.run("exec", *domain, name, "--", "cat", "/data/row").out == "42\n"
+    plain = dev.run("lrp", "run", "plain", *domain, "--image", "run-database:1").succeeded()
+    assert "add -v plain-data:/data" in plain.err
     once = dev.run(
         "run", "-d", *domain, "--name", "once", "-v", "kept:/data", "run-database:1", "true"
     )
-    assert "warning" not in once.succeeded().err
+    assert "VOLUME" not in once.succeeded().err
 
     def has_finished() -> bool:
         return bool(dev.run("lrp", "ps", *domain, "once", "-o", "json").record["finished"])
