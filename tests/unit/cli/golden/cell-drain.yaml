@@ -78,6 +78,7 @@ cell:
   - published-ports
   - route-options
   - run-before
+  - saved-files
   - scoped-names
   - secrets
   - separate-limits
