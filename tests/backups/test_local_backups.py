@@ -22,7 +22,7 @@ from diegod.models.backups.volumes import VolumeBackupError
 from diegod.models.errors import DomainError
 from diegod.status.volume_alarms import local_backup_alarms
 from diegod.v1.record_pb2 import Volume, VolumeFolder
-from diegod.v1.volume_pb2 import BackUpVolumeRequest, VolumeStatus
+from diegod.v1.volume_pb2 import BackUpVolumeRequest, DeletedData, ListVolumesReply, VolumeStatus
 from diegod.world import SystemClock
 from tests.backups.restic_files import create_repository, use_cheap_key
 from tests.small_disk import ext4
@@ -51,7 +51,7 @@ class Cell:
     """A cell's backups, and the records that the BBS would have. Its share is about 45 MB."""
 
     def __init__(self, disk: Path) -> None:
-        self.disk, self.clock, self.listed = disk, FastClock(), {}
+        self.disk, self.clock, self.listed, self.deleted = disk, FastClock(), {}, []
         self.offsite, self.offsite_reports = OpenVolumeRepositoryReply(), []
         self.start()
 
@@ -65,13 +65,16 @@ class Cell:
         volumes = CellVolumes(self.disk / "volumes", self, None, asyncio.to_thread)
         self.space = LocalSpace(work / "local", 2, 0, no_caches, self.clock)
         copies = PrivateCopies(volumes, NoContainers(), work, 5, self.clock)
-        local = LocalVolumeBackups("c1", self.space, copies, self, volumes.stored_ids, self.clock)
+        local = LocalVolumeBackups("c1", self.space, copies, self, self.clock)
         self.backups = VolumeBackups(local, DomainRepositories(access, work / "cache", 0), self)
 
     async def statuses(self):
         return list(self.listed.values())
 
     recent_statuses = statuses
+
+    async def listing(self):
+        return ListVolumesReply(volumes=self.listed.values(), deleted=self.deleted)
 
     async def report_local_backups(self, report):
         volume = self.listed[report.name].volume
@@ -226,13 +229,14 @@ async def test_backups_outlive_a_move_by_a_week_but_not_the_deletion_of_the_file
         (cell.add(name) / "file").write_text(name)
     await cell.after(HOUR_S)
     cell.listed["moved"].volume.folders[0].cell_id = "c2"
-    del cell.listed["deleted"]
+    cell.deleted.append(DeletedData(volume=cell.listed.pop("deleted").volume))
+    for name in ("moved", "deleted"):  # a replicated volume has no such directory either
+        shutil.rmtree(cell.disk / "volumes" / name)
     await cell.after(0)
     await cell.after(6 * DAY_S)
     assert len(cell.space.all()) == 2
-    for name in ("moved", "deleted"):
-        shutil.rmtree(cell.disk / "volumes" / name)
-    await cell.after(0)
+    cell.deleted[0].is_purged = True
+    await cell.after(60)
     assert (len(cell.space.all()), len(cell.ids("moved"))) == (1, 1)
     await cell.after(DAY_S)
     assert not [*cell.disk.glob("volumes/.backup/local/*")]

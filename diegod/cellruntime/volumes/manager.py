@@ -408,9 +408,15 @@ class CellVolumes:
         in_pool = self.pooled.data_of(folder_id) if self.pooled is not None else None
         return in_pool or await self.plain_data(folder_id)
 
-    def stored_ids(self) -> set[int]:
-        """Return the ids of the volumes that have a plain directory here. Blocking."""
-        return {marker.volume_id for _, marker in self._markers.all()}
+    async def is_retained(self, volume_id: int) -> bool:
+        """Whether a volume exists, is set aside, or has a directory here. Raises DomainError."""
+        markers = await self._run_blocking(lambda: dict(self._markers.all()))
+        if any(each.volume_id == volume_id for each in markers.values()):
+            return True
+        listing = await self._records.listing()
+        volumes = [each.volume for each in listing.volumes]
+        volumes += (each.volume for each in listing.deleted if not each.is_purged)
+        return any(each.volume_id == volume_id for each in volumes)
 
     async def set_sent(self, folder_id: str, *, is_sent: bool) -> None:
         await self._run_blocking(partial(self._markers.set_sent, folder_id, is_sent))

@@ -1,7 +1,7 @@
 """Takes, thins, reports and restores the backups of volumes on this cell's own disk."""
 
 import asyncio
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -32,6 +32,8 @@ from diegod.v1.record_pb2 import LocalBackups, Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeBackup, VolumeStatus
 from diegod.world import Clock
 
+_RETAINED_CHECK_S = 60.0
+
 _log = structlog.get_logger("volumes")
 
 
@@ -52,8 +54,6 @@ class LocalVolumeBackups:
     space: LocalSpace
     copies: PrivateCopies
     records: LocalRecords
-    #: Blocking. Returns the ids of the volumes that have a directory on this cell, used or not.
-    stored_volume_ids: Callable[[], Collection[int]]
     clock: Clock
 
     def is_due(self, directory: OwnDirectory, within_s: float = 0.0) -> bool:
@@ -184,9 +184,10 @@ class LocalVolumeBackups:
                 await repository.save()
         if not self.space.share_percent or now - (catalog.unused_since or now) >= WEEK_S:
             return True
-        return not (
-            is_listed or catalog.volume_id in await asyncio.to_thread(self.stored_volume_ids)
-        )
+        if is_listed or abs(now - repository.retained_at) < _RETAINED_CHECK_S:
+            return False
+        repository.retained_at = now
+        return not await self.copies.volumes.is_retained(catalog.volume_id)
 
     async def _thin(self, repository: LocalRepository) -> None:
         catalog, now, state = repository.catalog, self.clock.wall(), repository.catalog.state

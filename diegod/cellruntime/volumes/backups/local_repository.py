@@ -40,6 +40,7 @@ class LocalRepository:
     def __init__(self, directory: Path, catalog: LocalCatalog) -> None:
         self.catalog = catalog
         self.failed_at = 0.0  # when its thinning or its check last failed
+        self.retained_at = 0.0  # when its removed volume was last found to be set aside
         self._directory = directory
         self._data = directory / "restic"
         address = BackupDestination(
