@@ -5,6 +5,7 @@ import json
 import pytest
 
 from diegod.deploy.databases.inspection import list_summaries
+from diegod.engines.valkey import VALKEY
 from diegod.v1.database_pb2 import Database
 from diegod.views.databases import database_fields, database_view
 from tests.unit.dashboard.site import a_site, add_app, add_database
@@ -131,3 +132,22 @@ async def test_the_last_operation_is_shown_if_it_has_failed(site, state, text):
     assert (await shown(site)).get("last operation") == text
     assert ("failed update" in (await listed(site))["STATE"]) == bool(text)
     assert bool((await page(site))["operation"]) == bool(text)
+
+
+async def test_an_engine_without_an_archive_is_offered_a_restore_and_a_rollback_names_it(site):
+    calls = site.cluster.calls
+    record(site, data_format=VALKEY.data_format)
+    calls["SecretService/List"].secrets[-2].keys[:] = [VALKEY.data_format]
+    status = calls["VolumeService/List"].volumes[-1]
+    status.gets_local_backups, status.volume.replicated_by = True, ""
+    status.database.report.ClearField("recovery")
+    status.volume.local_backups.add(cell_id="cell-1", count=2)
+    moments = calls["AppService/ListReleases"].releases[1].database_moments
+    moments.add(database="shop-db", backup_at={"seconds": 60})
+
+    row, (app,) = await page(site), (await site.view("apps/default/shop"))["apps"]
+
+    (offer,) = (each for each in row["actions"] if each["title"] == "Restore")
+    assert "newest backup" in offer["warning"]
+    assert ["local backups", "2 on the disk of cell-1"] in row["recovery"]
+    assert "db restore shop-db --to 1970-01-01T00:01:00Z" in app["actions"][0]["warning"]
