@@ -63,6 +63,7 @@ def test_valkey_is_restored_while_it_runs_is_stopped_or_has_lost_its_cell(cluste
     db.run("shell", "jobs", "--", "set", "answer", "1")
     first, moment = restored()
     assert "To restore its oldest" in rejection(db, "restore", "jobs", "--to=1h", "--as=copy")
+    assert "diegod backup setup" in rejection(db, "update", "jobs", "--repository", "local")
     assert db.run("ls", "-o", "name").out.split() == ["jobs"]
 
     db.run("shell", "jobs", "--", "set", "answer", "2")

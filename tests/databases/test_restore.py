@@ -260,12 +260,6 @@ def test_a_broken_archive_and_a_restore_do_not_fill_a_small_disk(db):
         db.cluster.run("lrp", "rm", "small-disk")
 
 
-def test_valkey_rejects_db_restore_and_suggests_volume_backups(db):
-    db.run("create", "jobs", "--engine", "valkey")
-    assert "diegod volume restore db_jobs_" in rejection(db, "restore", "jobs", "--as", "copy")
-    assert "Volume backups" in rejection(db, "update", "jobs", "--repository", "local")
-
-
 def test_a_restore_gets_less_memory_on_a_nearly_full_cell(db):
     db.run("create", "shop", "-m", "256", "--cell", "cell-1")
     insert(db, "shop", 1)

@@ -208,6 +208,7 @@ def test_a_preview_gets_a_database_of_a_plugins_engine(cluster, git_app):
     cluster.run("db", "create", "blog-db", "--engine", "mariadb")
     app.commit("production")
     app.connect("--db", "blog-db").succeeded()
+    assert ("Backing up blog-db" in app.log(), "has failed" in app.log()) == (True, False)
     app.run("previews", "--branch", "*").succeeded()
     cluster.run("domain", "allow", "blog-previews", "packages")
     app.commit("draft", branch="draft")
