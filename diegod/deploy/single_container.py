@@ -7,10 +7,12 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.compose.storage.image_volumes import slow_read_reported
 from diegod.models.definitions.container_data import automatic_name, discards_data, unmounted_data
 from diegod.models.definitions.image_reference import is_image, without_digest
+from diegod.models.network.workload_names import name_of
 from diegod.models.validation.admission import Work
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.compose.memory import FALLBACK_LIMIT_MB, RESERVED_MB
 from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -59,19 +61,26 @@ async def add_image_volumes(
         caller.note(f"the image's VOLUME {path} is stored in volume {name}")
 
 
-async def warn_of_unsaved_data(caller: Caller, client: "Client", lrp: LrpDefinition) -> None:
+async def warn_of_unsaved_data(caller: Caller, client: "Client", stored: DesiredLrp) -> None:
     """Warn about each `VOLUME` of the image whose data a restart would lose."""
-    for path in await _unsaved_paths(caller, client, lrp):
+    if not is_image((lrp := stored.definition).rootfs):
+        return
+    rows = await client.lrps.instances(process_guid=stored.process_guid)
+    cell_id = max((each.cell_id for each in rows), default="")  # that cell has the image
+    for path in await _unsaved_paths(caller, client, lrp, cell_id):
         caller.warn(
             f"warning: the image stores data in {path}, which is deleted whenever the container is "
-            f"replaced, also after a crash. To retain it, add -v {lrp.process_guid}-data:{path}"
+            f"replaced, also after a crash. To retain it, add -v {name_of(stored)}-data:{path}"
         )
 
 
-async def _unsaved_paths(caller: Caller, client: "Client", lrp: LrpDefinition) -> list[str]:
+async def _unsaved_paths(
+    caller: Caller, client: "Client", lrp: LrpDefinition, cell_id: str = ""
+) -> list[str]:
     if not is_image(lrp.rootfs):
         return []
     with slow_read_reported(caller, lrp.process_guid):
-        declared = await caller.patient(client).images.volumes(lrp.rootfs, domain=lrp.domain)
+        images = caller.patient(client).images
+        declared = await images.volumes(lrp.rootfs, domain=lrp.domain, cell_id=cell_id)
     is_discarded = discards_data(lrp.environment_variables)
     return [] if is_discarded else unmounted_data(declared, lrp.volume_mounts)

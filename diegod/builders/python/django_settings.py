@@ -72,6 +72,7 @@ def django_storage_advice(app: AppSource) -> Iterator[str]:
             'psycopg[binary], and set DATABASES = {"default": dj_database_url.config()}.'
         )
     what, edit = "Django stores its SQLite database", f"set NAME in DATABASES to {_MOVED}"
+    has_sqlite_url = "sqlite:///" in settings and "DATABASE_URL" not in app.variables
     database = table_at(values, "DATABASES.default")
     file, variable = text_at(database, "NAME"), text_at(database, URL_VARIABLE)
     if text_at(database, "ENGINE").endswith(".sqlite3") and file:
@@ -79,6 +80,6 @@ def django_storage_advice(app: AppSource) -> Iterator[str]:
         if ":memory:" not in file:
             file = posixpath.join(top, file)
             yield from sqlite_file_advice(app, what, file, "/data", *moves, edit=edit)
-    elif uses_sqlite and not app.volume_paths:
+    elif (uses_sqlite or has_sqlite_url) and not app.volume_paths:
         yield from storage_advice(app, what, "/data", is_named=False, edit=edit)
     yield from upload_advice(app, _settings_paths(app), top, values)

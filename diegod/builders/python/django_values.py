@@ -64,6 +64,10 @@ class _Settings:
             match each:
                 case ast.Assign([ast.Name(name)], value) | ast.AnnAssign(ast.Name(name), _, value):
                     self.values[name] = self._value(value)
+                case ast.Assign([ast.Subscript(owner, ast.Constant(key))], value) if isinstance(
+                    table := self._value(owner), dict
+                ):
+                    table[key] = self._value(value)
                 case ast.If(test, body, other) if (holds := self._value(test)) is not UNKNOWN:
                     self._run(body if holds else other, path)
                 case ast.ImportFrom() as found:
@@ -118,6 +122,10 @@ class _Settings:
                 return name in self._app.variables or self._variable(name, False)
             case ast.Subscript(ast.Attribute(_, "environ"), ast.Constant(name)):
                 return self._variable(name, UNKNOWN)
+            case ast.Subscript(owner, ast.Constant(key)) if isinstance(
+                x := self._value(owner), dict
+            ):
+                return x.get(key, UNKNOWN)
             case ast.IfExp(test, body, other) if (holds := self._value(test)) is not UNKNOWN:
                 return self._value(body if holds else other)
             case ast.BoolOp(ast.Or(), [first, second]):
@@ -134,6 +142,8 @@ class _Settings:
         if function.endswith(("path.join", "path.dirname")) and arguments:
             return self._text(_joined if function.endswith("join") else _parent, arguments)
         if _LOOKUP.fullmatch(function) and arguments and "cast" not in given:
+            if len(arguments) == 1 and not function.endswith(("getenv", ".get")):
+                second = UNKNOWN  # the library can have its own defaults
             return self._variable(first, given.get("default", second))
         if _URL_LOOKUP.fullmatch(function):
             name = first or given.get("env", "DATABASE_URL")

@@ -101,7 +101,7 @@ async def run(
             raise
         with suppress(DomainError, TimeoutError):  # the LRP is stored, so the command has succeeded
             async with asyncio.timeout(_IMAGE_TIMEOUT_S):
-                await warn_of_unsaved_data(session, client, stored[0].definition)
+                await warn_of_unsaved_data(session, client, stored[0])
 
 
 @verb(
