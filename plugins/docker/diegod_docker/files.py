@@ -8,7 +8,9 @@ import base64
 import io
 import json
 import tarfile
+import tempfile
 from pathlib import Path, PurePosixPath
+from typing import IO
 
 from diegod.contracts.backend import BackendError
 
@@ -55,21 +57,20 @@ async def copy_directory(engine: DockerEngine, container: str, path: str, to: Pa
     seen = await _stat_path(engine, container, f"{path}/.")
     if seen is None or not seen[0] & (_DIRECTORY | _LINK):
         return
-    to.mkdir()
-    command = ("tar", "--numeric-owner", "-xpf", "-", "-C", str(to))
-    tar = await asyncio.create_subprocess_exec(*command, stdin=asyncio.subprocess.PIPE)
-    assert tar.stdin is not None
-    try:
+    with tempfile.TemporaryFile(dir=to.parent) as archive:
         request = engine.request("GET", f"/containers/{container}/archive", {"path": f"{path}/."})
         async with request as response:
             async for chunk in response.content.iter_any():
-                tar.stdin.write(chunk)
-                await tar.stdin.drain()
-    finally:
-        tar.stdin.close()
-        status = await tar.wait()
-    if status:
-        raise BackendError(f"cannot copy {path}: tar exited with status {status}")
+                await asyncio.to_thread(archive.write, chunk)
+        await asyncio.to_thread(_unpack, archive, to)
+
+
+def _unpack(archive: IO[bytes], to: Path) -> None:
+    """The engine has packed a real directory tree, so no entry is below a link or outside it."""
+    archive.seek(0)
+    with tarfile.open(fileobj=archive) as files:
+        files.extraction_filter = lambda member, _: member  # retain owners and modes
+        files.extractall(to, numeric_owner=True)  # noqa: S202
 
 
 async def _resolve_dot_dot(engine: DockerEngine, container: str, path: str) -> str:
