@@ -63,7 +63,6 @@ def test_data_and_passwords_survive_updates_and_a_removal(db):
     for kind in (["secret"], ["volume"], ["lrp"], ["task", "schedule"]):
         assert "shop" not in db.cluster.run(*kind, "ls", "-o", "name").out
 
-    db.cluster.run("image", "prune", "-y")
     db.run("create", "shop", "-m", "128")
     assert "already exists" in db.attempt(*way_back).err
     assert "Building" not in db.run(*way_back, "--as", "old").err

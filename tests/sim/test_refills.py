@@ -17,6 +17,7 @@ pytestmark = pytest.mark.long
         refills.refill_survives_faults,
         refills.cell_returns_during_the_refill,
         refills.cell_returns_after_the_refill,
+        refills.replaced_and_removed_files_stay,
     ],
 )
 def test_a_service_never_starts_without_its_data(story, tmp_path: Path) -> None:

@@ -47,6 +47,7 @@ class ReplicatedVolume:
     def remove(self) -> None:
         self.vm.run("lrp", "rm", "-y", NAME).succeeded()
         self.vm.run("volume", "rm", "-y", NAME).succeeded()
+        self.vm.run("df", "--prune", "set-aside-volumes", "-y").succeeded()
         poll("no loop device", lambda: not self.shell("losetup --all"))
         self.shell(f"systemctl disable --now {CELL_UNITS['two']}")
 

@@ -32,7 +32,7 @@ async def down(
         typer.Option(
             "-v",
             "--volumes",
-            help="Also delete the services' named and anonymous volumes, with their data.",
+            help="Also delete the services' named and anonymous volumes, with a week to undo it.",
         ),
     ] = False,
     remove_orphans: Annotated[

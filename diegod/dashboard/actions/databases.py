@@ -188,7 +188,8 @@ DATABASE_ACTIONS = {
     ),
     "db/delete": DashboardAction(
         "Delete with its data", "db rm {name} --delete-data", partial(_remove, delete_data=True),
-        "This permanently deletes the data, the local backups and the passwords of {name}.",
+        "This deletes the data, the local backups and the passwords of {name}. For a week, "
+        "diegod db undelete brings them back.",
         given=("revision",),
     ),
     "app/bind": DashboardAction(

@@ -113,7 +113,11 @@ def test_only_the_users_of_a_volume_see_its_name(cluster):
     assert "ledger" not in str(disks(cluster.operator))
     assert total_mb(parts(cluster.operator, "VOLUMES")) == pytest.approx(3, abs=0.5)
     paste(dev, parts(dev, "VOLUMES"))
-    until("the data is deleted", lambda: total_mb(parts(dev, "VOLUMES")) < 1, WAIT_S)
+    assert total_mb(parts(dev, "VOLUMES")) < 1
+    assert "ledger" not in str(disks(cluster.operator))
+    assert total_mb(parts(cluster.operator, "SET_ASIDE_VOLUMES"), "reclaimable_bytes") == 0
+    paste(dev, parts(dev, "SET_ASIDE_VOLUMES"))
+    until("the data is deleted", lambda: not parts(dev, "SET_ASIDE_VOLUMES"), WAIT_S)
 
 
 def test_a_missing_cell_has_a_notice_and_no_sizes(cluster):

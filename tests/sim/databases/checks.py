@@ -5,14 +5,21 @@
 - Each workload is bound to one database, and never returns to one that it has left.
 - A replaced password stays invalid.
 - A restored backup is not newer than the requested moment, and precedes its server.
+- The files of a deleted database stay until they are purged, or their disk is lost.
 """
 
 from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from diegod.cellruntime.volumes.markers import MARKER_FILE
 from diegod.database_tools.layout import REPOSITORY_KEY
-from diegod.internal.v1.command_pb2 import Batch, Command, StoredDatabaseOperation
+from diegod.internal.v1.command_pb2 import (
+    Batch,
+    Command,
+    StoredDatabaseOperation,
+    StoredDeletedData,
+)
 from diegod.models.cluster.epochs import epoch_of
 from diegod.models.databases.names import secret_name
 from diegod.models.databases.operations import LEASED, is_active, operation_name
@@ -24,6 +31,7 @@ from diegod.specs.databases.credentials import binding_of
 from diegod.v1.database_pb2 import Database, DatabaseOperation
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp
+from diegod.v1.volume_pb2 import DeletedData
 from tests.sim.databases.servers import Servers
 
 if TYPE_CHECKING:
@@ -54,6 +62,7 @@ class DatabaseChecks:
         self._ring, self._servers = ring, servers
         self.records: dict[str, Database] = {}
         self.lrps: dict[str, DesiredLrp] = {}  # with their definitions
+        self.deleted: set[str] = set()  # the names that an undelete can bring back
         self.writers: set[str] = set()  # the users who have had a command accepted
         #: The databases whose last rotation has asked the user to restart a workload.
         self.with_failed_rotation: set[str] = set()
@@ -85,6 +94,18 @@ class DatabaseChecks:
             self._passwords[record.name] = {key: value.decode() for key, value in values.items()}
             self._check_record(record)
             self._check_files(state, record)
+        self._check_deleted([each.data for each in state.scan(StoredDeletedData)])
+
+    def _check_deleted(self, deleted: list[DeletedData]) -> None:
+        """A witness file is lost only with the disk."""
+        self.deleted = {each.database.name for each in deleted if not each.is_purged}
+        disks = {cell.name: cell.volumes_directory for cell in self._ring.cells}
+        for copy in (copy for each in deleted for copy in each.copies):
+            place = disks[copy.cell_id] / copy.folder_id
+            if (place / MARKER_FILE).exists():
+                place.with_suffix(".witness").touch()
+            elif place.with_suffix(".witness").exists():
+                self._ring.complain(f"{copy.cell_id} has deleted {copy.folder_id} before its purge")
 
     # One operation at a time.
 

@@ -37,7 +37,7 @@ from tests.sim.simulation import Report
 #: The commands that must succeed, so that the invariants are not checked on an idle cluster.
 SUCCESSES = (
     *("create", "update", "convert", "rotate", "restore", "recover", "remove", "delete", "move"),
-    *("bind", "lrp update", "lrp stop", "restore of a backup"),
+    *("bind", "lrp update", "lrp stop", "restore of a backup", "undelete"),
 )
 #: Events that must occur at least once in each block of seeds.
 COUNTS = (

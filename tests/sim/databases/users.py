@@ -129,6 +129,10 @@ class User(Caller):
     async def delete(self, name: str) -> None:
         await operations.remove_database(self, self._client, name, delete_data=True)
 
+    async def undelete(self, name: str) -> None:
+        await operations.undelete_database(self, self._client, name)
+        self._ring.counts["undelete"] += 1
+
     async def edit(self, name: str, *, is_broken: bool = False) -> None:
         """Run `lrp update -e`."""
         lrp = (await self._client.lrps.get(name)).desired_lrp
@@ -236,6 +240,8 @@ class Users:
                 replicas = 3 * (name in POSTGRES and chance.random() < 0.15)
                 yield 2, User.create, (name,), {"replicas": replicas}
             if record is None:
+                if name in checks.deleted:
+                    yield weight("undelete", 3), User.undelete, (name,), {}
                 continue
             removal = 0.1 if name in used else 0.6
             yield weight("remove", removal), User.remove, (name,), {}

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from diegod.cellruntime.core.keys import InstanceKey, key_of_handle
 from diegod.models.backups.volumes import VolumeBackupError
+from diegod.raftbbs.api.resources.deleted_data import all_deleted
 from diegod.v1 import lrp_pb2, volume_pb2
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import Volume, VolumeFolder
@@ -167,4 +168,40 @@ async def cell_returns_after_the_refill(ring: "Ring", directory: Path) -> float:
     await asyncio.sleep(12)
     if story.origins(home) != ["original"] * 2:
         ring.complain("the cell that returned has deleted its files")
+    return 0.0
+
+
+async def replaced_and_removed_files_stay(ring: "Ring", directory: Path) -> float:
+    """A restore, a removal and two undeletes, between crashes. Only a purge deletes the files."""
+    story = RefillStory(ring, directory)
+    home, name = await story.start(), _VOLUMES[-1]
+    ring.on_starting = lambda cell, handle: None
+    await _write(ring, "Remove", lrp_pb2.RemoveLrpRequest(process_guid="db"), "Lrp")
+    await story.expect("db stops", lambda: not ring.history.rows.instances)
+    original = story.directory().folder_id
+
+    async def newest_after_crashes() -> int:
+        for role in (home, *ring.members):
+            role.kill()
+            role.start()
+        await asyncio.sleep(30)
+        if sorted(story.origins(home)) != ["backup", "original", "original"]:
+            ring.complain(f"files were deleted before their purge: {story.origins(home)}")
+        state = ring.members[0].state()
+        with state.transaction:
+            return all_deleted(state)[-1].id
+
+    replace = volume_pb2.RecoverVolumeRequest(name=name, refill={"replace": True})
+    await _write(ring, "Recover", replace, "Volume")
+    await story.expect("the restore ends", lambda: story.directory().folder_id != original)
+    await _write(ring, "Remove", volume_pb2.RemoveVolumeRequest(name=name), "Volume")
+    for _ in ("the volume", "its replaced directory"):
+        undelete = volume_pb2.UndeleteVolumeRequest(deleted_name=name)
+        undelete.id = await newest_after_crashes()
+        await _write(ring, "Undelete", undelete, "Volume")
+    purge = volume_pb2.PurgeDeletedDataRequest(name=name, id=await newest_after_crashes())
+    await _write(ring, "Purge", purge, "Volume")
+    await story.expect("the purge", lambda: story.origins(home) == ["original"] * 2)
+    if story.directory().folder_id != original:
+        ring.complain("the undelete has not brought back the original directory")
     return 0.0

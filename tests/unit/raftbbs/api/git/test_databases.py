@@ -119,6 +119,17 @@ async def test_a_preview_gains_nothing_from_the_admin_who_enabled_it(shop, datab
     assert (started.by, started.credential_id) == (str(ADMIN), preview.credential_id)
 
 
+async def test_only_the_volumes_of_a_preview_are_disposable(shop, databases, preview, own):
+    await create(shop, preview, own)
+    await databases.build(**own)
+    await databases.finish_build(**own)
+    await databases.server(**own)
+    for caller, name in ((preview, f"{own['name']}-files"), (ADMIN, "shared")):
+        await shop.call(caller, "VolumeService/Create", name=name, domain=PREVIEWS, size_mb=1)
+    with shop.bbs.handle.state() as state:
+        assert [each.disposable for each in state.scan(Volume)] == [True, True, False]
+
+
 @pytest.mark.parametrize("step", ["build", "start"])
 async def test_a_preview_is_removed_during_an_operation(shop, databases, preview, own, step):
     await create(shop, preview, own)
