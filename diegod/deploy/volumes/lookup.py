@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.lookup.refs import chosen, named
 from diegod.models.databases.members import replace_command
-from diegod.models.databases.names import PREFIX, volume_name
+from diegod.models.databases.names import database_of
 from diegod.models.databases.records import data_format_of, name_in
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
@@ -62,11 +62,9 @@ def repository_flags(secret: str, host_folder: str) -> str:
 
 async def database_secret(client: "Client", volume: Volume) -> Secret | None:
     """Return the secret of the database that owns the volume."""
-    if volume.name.startswith(PREFIX):
-        for each in filter(data_format_of, await client.secrets.list(domain=volume.domain)):
-            if volume_name(volume.domain, name_in(each)) == volume.name:
-                return each
-    return None
+    name = database_of(volume)
+    secrets = await client.secrets.list(domain=volume.domain) if name else ()
+    return next((each for each in secrets if name_in(each) == name and data_format_of(each)), None)
 
 
 def reject_members(volume: Volume) -> None:

@@ -228,10 +228,10 @@ class VolumeRestore:
     ) -> VolumeRefill | None:
         """Return the request that restores into a new directory, or None if that cannot work."""
         options, is_own = self.options, self._repository is not None
-        if backup.path or volume.driver:
-            return None
         refill = VolumeRefill(snapshot_id=backup.id)
         refill.replace = _filled_directory(volume, index) is not None
+        if volume.driver or (backup.path and refill.replace):
+            return None
         is_chosen = bool(options.snapshot_id or options.moment)
         refill.new_generation = is_chosen and not (backup.cell_id or is_own)
         if refill.replace and (is_own or not options.source):

@@ -96,6 +96,7 @@ def deploy(site: Site, text: str = "timed out", crash: str = "out of memory") ->
     volumes = calls["VolumeService/List"] = ListVolumesReply()
     volume = volumes.volumes.add(lrps=["web"], volume={"name": "data", "domain": lrp.domain}).volume
     volume.folders.add(cell_id="cell-1", moving_to="cell-2", move_problem=text)
+    volume.local_backups.add(cell_id="cell-1", count=2, size_mb=5, problem=text)
     ingress = calls["IngressService/Get"] = GetIngressReply()
     router = ingress.routers.add(node_id="r1", is_reporting=True, http_port=80, https_port=8443)
     router.problems.add(hostname="web.example.com", message=text)

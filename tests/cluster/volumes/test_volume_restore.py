@@ -2,7 +2,6 @@
 
 import re
 import shlex
-import shutil
 import time
 from datetime import timedelta
 
@@ -104,13 +103,15 @@ def test_a_restore_from_an_own_repository_retains_the_newer_files(dev):
         assert shell("notes", "cat /d/*") == restored
         run(dev, *printed_command(done))
         assert shell("notes", "cat /d/*") == ["2", "2"]
-    run(dev, *complete, "--as", "notes-old")
-    assert shell("notes-old", "cat /d/*") == ["1", "1"]
+    run(dev, *partial, "--as", "notes-old")
+    assert shell("notes-old", "ls -A /d; cat /d/*") == ["a", "1"]
 
-    shutil.rmtree(repository / "data")
+    for index in (repository / "index").iterdir():  # restic would retry a missing data file
+        index.unlink()
     assert [dev.run(*complete, *more).status for more in ((), ("--as", "failed"))] == [1, 1]
     assert shell("notes", "cat /d/*") == ["2", "2"]
-    assert "failed" not in run(dev, "volume", "ls", "-o", "name").out
+    for flags in ((), ("--deleted",)):
+        assert "failed" not in run(dev, "volume", "ls", *flags).out
 
 
 def test_local_backups_stay_on_their_cell_and_recovery_uses_the_offsite_one(terminal, tmp_path):

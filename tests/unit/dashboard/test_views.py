@@ -79,6 +79,7 @@ async def test_each_definition_is_read_once(site: Site) -> None:
 async def test_a_volume_has_its_backups_and_their_schedule(site: Site) -> None:
     volume = Volume(name="data", domain="default", created_at=records.ago(1000))
     volume.driver_options["password"] = "s3cr3t"
+    volume.local_backups.add(cell_id="c1", count=2, problem="the disk is full")
     add_volumes(site, volume)
     schedule = TaskSchedule(name="nightly", domain="default", cron="0 3 * * *", paused=True)
     schedule.task.CopyFrom(a_backup(""))
@@ -94,6 +95,7 @@ async def test_a_volume_has_its_backups_and_their_schedule(site: Site) -> None:
     ):
         site.add(task=task)
     [row] = (await site.view("volumes"))["volumes"]
+    assert [(x["count"], x["problem"]) for x in row["local_backups"]] == [(2, "the disk is full")]
     assert [each["task"] for each in row["backups"]] == ["latest", "other-directory", "repaired"]
     assert (row["last_success"]["task"], row["last_success"]["files"]) == ("latest", 3)
     assert "bytes" not in row["last_success"]
