@@ -1,10 +1,12 @@
 """Volume data survives a crash, an update, and the failure of the agent or the cell."""
 
 import os
+import shutil
 import signal
 from typing import Any
 
 import pytest
+import tomlkit
 
 from tests.cluster.dev import Dev
 from tests.cluster.leftovers import container_pids
@@ -99,3 +101,29 @@ def remove_and_undelete(dev: Dev, cell_id: str) -> None:
     assert "has purged it" in dev.run("volume", "undelete", "rows").err
     dev.run("volume", "discard", "rows", str(deleted["id"])).succeeded()
     assert "purged" not in dev.run("status").out
+
+
+def test_a_restore_is_undone_and_a_full_disk_purges_what_is_set_aside(dev: Dev) -> None:
+    dev.run("volume", "create", "rows", "--size", "8", "--cell", "cell-1").succeeded()
+    run(dev, "1")
+    dev.run("volume", "backup", "rows").succeeded()
+    run(dev, "2")
+    dev.run("lrp", "stop", "db").succeeded()
+    restored = dev.run("volume", "restore", "rows", "--to", "now").succeeded()
+    way_back = restored.err.split("back: diegod ")[1].split()[:5]
+    dev.run("lrp", "start", "db").succeeded()
+    assert "diegod lrp stop db" in dev.run(*way_back).err
+    dev.run("lrp", "stop", "db").succeeded()
+    dev.run("task", "run", "--rm", "--mount", MOUNT, "--", "rm", "/data/log").succeeded()
+    assert "is set aside until" in dev.run(*way_back).succeeded().err
+    assert starts(dev) == 2
+
+    data = dev.directory / "parts/cell-1"
+    settings = tomlkit.parse((data / "diegod.toml").read_text())
+    settings["cell"]["min_free_disk_mb"] = shutil.disk_usage(data).total >> 20
+    dev.run("dev", "kill", "cell-1").succeeded()
+    (data / "diegod.toml").write_text(tomlkit.dumps(settings))
+    dev.run("dev", "start", "cell-1")
+    until("the warning", lambda: "the full disk of cell-1 purged" in dev.run("status").out, 60)
+    until("the purge", lambda: len([*data.glob("data/volumes/*/volume.json")]) == 1)
+    assert len([*data.glob("data/volumes/*/data/log")]) == 1
