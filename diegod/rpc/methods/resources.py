@@ -51,6 +51,7 @@ class VolumeApi:
     BACK_UP = Method(
         "diegod.v1.VolumeService/BackUp", volume_pb2.BackUpVolumeRequest, volume_pb2.VolumeBackup,
         CLIENTS, None, repeatable=True, permission=UserAccess.DOMAIN_OPERATOR, reply_stream=True,
+        is_transfer=True,
     )  # fmt: skip
     GIVE_UP_FOLDER = write_method(
         "diegod.v1.VolumeService/GiveUpFolder", volume_pb2.GiveUpVolumeFolderRequest,

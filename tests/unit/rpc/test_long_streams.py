@@ -27,6 +27,8 @@ TRANSFERS = {
     *(f"diegod.v1.BackupService/{each}" for each in ("SetUp", "Run", "Verify", "List", "Remove")),
     "diegod.internal.v1.BlobService/Restore",
     "diegod.internal.v1.VolumeBackupService/Run",
+    "diegod.internal.v1.VolumeBackupService/BackUp",
+    "diegod.v1.VolumeService/BackUp",
     "diegod.internal.v1.VolumeCopyService/Read",
     "diegod.internal.v1.BlobService/Fetch",
     "diegod.v1.ImportedImageService/Send",
