@@ -31,10 +31,11 @@ def restore_tables() -> None:
     try:
         _restore()
     except DatabaseToolError as error:
+        own, other = pgbackrest.own_address(), "diegod volume restore --snapshot"
         raise DatabaseToolError(
             "the volume's backup omits the tables, and they cannot be restored from the repository "
-            f"{pgbackrest.own_address() or 'in the volume'}: {error}. Repair the repository, or "
-            "choose another backup with `diegod volume restore --snapshot`"
+            f"{own or 'in the volume'}: {error}. "
+            + ("Repair the repository" if own else f"Choose another backup with `{other}`")
         ) from None
     shutil.rmtree(used := f"{SAVED_WAL}.used", ignore_errors=True)
     system.rename(SAVED_WAL, used)  # a part of it must not look like an unfinished restore

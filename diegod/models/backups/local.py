@@ -3,6 +3,7 @@
 from collections.abc import Collection, Sequence
 
 from diegod.models.backups.thinning import DAY_S, HOUR_S, WEEK_S, thinned
+from diegod.models.backups.volumes import FIRST_BACKUP_S
 from diegod.models.cluster.disk_reserves import build_reserve_bytes, warning_bytes
 from diegod.models.timestamps import seconds
 from diegod.v1.volume_pb2 import VolumeBackup
@@ -15,10 +16,15 @@ _MARGIN_BYTES = 256 << 20
 _RETRY_S = 600.0
 
 
-def interval_s(size_bytes: int, entries: int, pause_s: float) -> float:
+def check_interval_s(age_s: float) -> float:
+    """A new directory is checked more often, because that is when it gets most of its data."""
+    return min(max(FIRST_BACKUP_S, age_s), HOUR_S)
+
+
+def interval_s(size_bytes: int, entries: int, pause_s: float, age_s: float) -> float:
     """Return the time until a directory's next backup, from the cost of its last one."""
     is_small = size_bytes <= HOURLY_BYTES_MAX and entries <= HOURLY_ENTRIES_MAX
-    return HOUR_S if is_small and pause_s <= HOURLY_PAUSE_S_MAX else DAY_S
+    return check_interval_s(age_s) if is_small and pause_s <= HOURLY_PAUSE_S_MAX else DAY_S
 
 
 def retry_s(took_s: float) -> float:

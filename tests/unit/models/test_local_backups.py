@@ -60,7 +60,11 @@ def test_requested_and_consistent_backups_are_not_displaced():
     [(GB // 4, 100, 0.1, HOUR_S), (GB, 1, 0, DAY_S), (1, 10**5, 0, DAY_S), (1, 1, 2.0, DAY_S)],
 )
 def test_only_a_cheap_backup_is_hourly(size, entries, pause_s, interval_s):
-    assert local.interval_s(size, entries, pause_s) == interval_s
+    assert local.interval_s(size, entries, pause_s, WEEK_S) == interval_s
+
+
+def test_a_new_volume_is_backed_up_more_often():
+    assert [local.interval_s(1, 1, 0, age_s) for age_s in (10, 600, 4000)] == [300, 600, HOUR_S]
 
 
 @given(st.integers(5, 4000), st.floats(0, 1), st.integers(0, 4096))

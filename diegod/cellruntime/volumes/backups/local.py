@@ -22,7 +22,7 @@ from diegod.cellruntime.volumes.backups.snapshots import (
     restore_snapshot,
 )
 from diegod.internal.v1.command_pb2 import ReportLocalBackups
-from diegod.models.backups.local import PINNED_MAX, expired, interval_s, retry_s
+from diegod.models.backups.local import PINNED_MAX, check_interval_s, expired, interval_s, retry_s
 from diegod.models.backups.thinning import DAY_S, HOUR_S, WEEK_S
 from diegod.models.backups.volumes import FIRST_BACKUP_S, VolumeBackupError, source_of
 from diegod.models.definitions.volume_locations import generation_of
@@ -76,7 +76,10 @@ class LocalVolumeBackups:
                 data, settled_ns = await self.copies.data_of(directory), (now - SETTLE_S) * NS_PER_S
                 found = await asyncio.to_thread(fingerprint, data, int(settled_ns))
                 if found.digest and found.digest == catalog.fingerprint:
-                    catalog.due_at, catalog.problem = now + HOUR_S, ""
+                    catalog.due_at, catalog.problem = (
+                        now + check_interval_s(directory.age_s(now)),
+                        "",
+                    )
                     continue
                 size_bytes = found.size_bytes
                 planned_bytes += await self.space.make_room(repository, size_bytes, planned_bytes)
@@ -99,7 +102,8 @@ class LocalVolumeBackups:
                 await repository.store(copy.parent, backup)
                 catalog.fingerprint = b"" if why else found.digest
                 catalog.problem = why and f"its newest local backup is not crash-consistent: {why}"
-                wait_s = interval_s(found.size_bytes, found.entries, captured.pause_s)
+                age_s = directory.age_s(started_at)
+                wait_s = interval_s(found.size_bytes, found.entries, captured.pause_s, age_s)
                 catalog.due_at = started_at + (DAY_S if why else wait_s)
                 await repository.save()
         except FAILURES as error:
