@@ -5,6 +5,7 @@ import shutil
 import signal
 import subprocess
 from contextlib import ExitStack
+from dataclasses import replace
 
 import pytest
 
@@ -22,6 +23,7 @@ from tests.packages.machines.rented_servers import (
     use_mirror,
     use_rust_tools,
 )
+from tests.packages.members import wait_for_output
 from tests.packages.pages import follow, steps
 from tests.packages.releases import with_version
 from tests.packages.services.app_sources import start_package_index
@@ -52,6 +54,17 @@ APP = "docs/examples/visits"
 DATABASE = """\
 services:
   db: {image: box, command: [/bin/httpd, -f, -p, "6379", -h, /www], expose: ["6379"]}
+"""
+SHOP = """\
+applications:
+- name: shop
+  docker: {image: "python:3.13"}
+  command: trap exit TERM; sleep 9999 & wait
+  memory: 32M
+  no-route: true
+  health-check-type: process
+  services: [shop-db]
+  volumes: [uploads:/media]
 """
 
 
@@ -120,6 +133,7 @@ def test_the_readme_deploys_an_app_with_a_database_on_debian_13(site, stack, tmp
     init, create, push = steps("README.md", "## Deploy an app with a database", on="laptop")
     check_setup(laptop, init.command)
     start_package_index(site, laptop)
+    start_shop(laptop)
     print(create.run(site))
     name = "visits.apps.example.com"
     assert f"{name} has no valid certificate" in laptop.run(push.command, timeout_s=1200).stderr
@@ -150,6 +164,67 @@ def test_the_readme_deploys_an_app_with_a_database_on_debian_13(site, stack, tmp
     names = {f"{each}.apps.example.com" for each in ("visits", "visits.default", "dashboard")}
     assert doctor_list(server) == (USUAL_PORTS | {443}, names)
     assert "diegod" not in server.run("ls /var/cache").stdout
+
+    # The first automatic backups are due two minutes later. CI does not wait for them.
+    if client == "pipx":
+        wait_for_backups(laptop)
+    else:
+        laptop.run("diegod backup now")
+    check_undo(site, laptop)
+    if client == "pipx":
+        check_snapshot(site, laptop)
+
+
+def sql(laptop, database, statement):
+    return laptop.run(f"diegod db shell {database} -- -N", input=statement).stdout.split()
+
+
+def start_shop(laptop):
+    """Create the data early, so that the time until its first backups passes during other steps."""
+    laptop.run("diegod db create shop-db --engine mariadb", timeout_s=600)
+    sql(laptop, "shop-db", "create table orders (id int); insert into orders values (1), (2)")
+    laptop.run("mkdir app; cd app; cat > manifest.yml; diegod push", input=SHOP)
+    laptop.run("diegod exec shop -- sh -c 'echo cat > /media/photo'")
+
+
+def wait_for_backups(laptop):
+    listing = "for each in db_shop-db_default uploads; do diegod volume backups $each -o name; done"
+    laptop.run(f"until [ $({listing} | wc -l) -ge 2 ]; do sleep 10; done", timeout_s=420)
+
+
+def check_undo(site, laptop):
+    """The server has no memory for three databases, so one is deleted first, and returns last."""
+    moment = laptop.run("date --iso-8601=ns").stdout.strip().replace(",", ".")
+    restore_rows, restore_files, undelete = (
+        replace(each, command=each.command.replace("10 minutes ago", moment))
+        for each in steps("README.md", "## Undo a mistake", on="laptop")
+    )
+    laptop.run("diegod app rm visits")
+    count = 'diegod db shell visits-db -- -Atc "select count(*) from visits"'
+    visits = laptop.run(count).stdout
+    assert undelete.command in laptop.run("diegod db rm visits-db --delete-data").stderr
+    assert "visits-db" not in laptop.run("diegod db ls -o name").stdout
+
+    sql(laptop, "shop-db", "delete from orders")
+    print(restore_rows.run(site))
+    assert sql(laptop, "shop-db-2", "select id from orders") == ["1", "2"]
+    assert "@shop-db-2" in laptop.run("diegod exec shop -- printenv DATABASE_URL").stdout
+
+    laptop.run("diegod exec shop -- rm /media/photo")
+    print(restore_files.run(site))
+    assert laptop.run("diegod exec shop -- cat /media/photo").stdout == "cat\n"
+
+    laptop.run("diegod db rm shop-db")
+    print(undelete.run(site))
+    assert laptop.run(count).stdout == visits != "0\n"
+
+
+def check_snapshot(site, laptop):
+    laptop.run("diegod secret set later text=-", input="a mistake")
+    for heading in ("## Go back to a local snapshot", "## Restore a backup"):
+        print(*follow(site, "docs/howto/back-up-and-restore.md", heading))
+    wait_for_output(laptop, "diegod secret ls", "db_shop-db")
+    assert "later" not in laptop.run("diegod secret ls").stdout
 
 
 def check_setup(laptop, command):
