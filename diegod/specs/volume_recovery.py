@@ -83,7 +83,7 @@ def _without_copies(backups: Sequence[VolumeBackup], cluster_id: str) -> list[Vo
         for each in backups
         if each.cell_id
         or each.cluster_id == cluster_id
-        or each.taken_at.seconds < min(own or [inf])
+        or each.taken_at.seconds < min(own, default=inf)
     ]
 
 

@@ -48,7 +48,7 @@ def test_volume_restore_waits_for_a_cell_that_can_run_the_instance(world):
     join(world, "small", memory_mb=1)
     assert "free memory" in refill(world).problem
     join(world, "new")
-    assert refill(world) == VolumeRefill(cell_id="new")
+    assert refill(world) == VolumeRefill(cell_id="new", by="user/alice")
     assert "being refilled from a backup on new" in world.instance("db", 0).placement_error
 
 
