@@ -272,7 +272,7 @@ def undo_note(row: DatabaseSummary) -> str:
     if row.has_archive:
         what = "any second of the last 7 days"
     elif row.gets_local_backups:
-        what = "its hourly or daily backups of the last 7 days. The first is taken after 5 minutes"
+        what = "its hourly or daily backups of the last 7 days. The first is taken after 30 s"
     else:
         return f"It gets no local backups. For off-site backups: {_backup_command(row)}"
     is_offsite = row.repository or row.has_offsite_repository or row.members

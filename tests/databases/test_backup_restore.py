@@ -61,6 +61,8 @@ def test_valkey_is_restored_while_it_runs_is_stopped_or_has_lost_its_cell(cluste
 
     db.run("create", "jobs", "--engine", "valkey", "-m", "64", "--cell", "cell-2")
     db.run("shell", "jobs", "--", "set", "answer", "1")
+    listing = ("volume", "backups", "db_jobs_default", "-o", "name")
+    until("an automatic backup", lambda: cluster.run(*listing).out, 90)
     first, moment = restored()
     assert "To restore its oldest" in rejection(db, "restore", "jobs", "--to=1h", "--as=copy")
     assert "diegod backup setup" in rejection(db, "update", "jobs", "--repository", "local")

@@ -5,7 +5,9 @@ from collections.abc import Collection, Sequence
 from diegod.models.backups.thinning import DAY_S, HOUR_S, WEEK_S, thinned
 from diegod.models.backups.volumes import FIRST_BACKUP_S
 from diegod.models.cluster.disk_reserves import build_reserve_bytes, warning_bytes
+from diegod.models.databases.names import database_of
 from diegod.models.timestamps import seconds
+from diegod.v1.record_pb2 import Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeBackup
 
 #: A backup within these limits is cheap enough for every hour.
@@ -13,18 +15,24 @@ HOURLY_BYTES_MAX, HOURLY_ENTRIES_MAX, HOURLY_PAUSE_S_MAX = 512 << 20, 20_000, 0.
 #: How many requested backups of one directory are exempt from thinning.
 PINNED_MAX = 50
 _MARGIN_BYTES = 256 << 20
-_RETRY_S = 600.0
+_FIRST_OF_DATABASE_S, _RETRY_S = 30.0, 600.0
 
 
-def check_interval_s(age_s: float) -> float:
-    """A new directory is checked more often, because that is when it gets most of its data."""
-    return min(max(FIRST_BACKUP_S, age_s), HOUR_S)
+def first_backup_s(volume: Volume) -> float:
+    """Return the age of a directory at its first backup. A database is ready within seconds."""
+    return _FIRST_OF_DATABASE_S if database_of(volume) else FIRST_BACKUP_S
 
 
-def interval_s(size_bytes: int, entries: int, pause_s: float, age_s: float) -> float:
+def interval_s(size_bytes: int, entries: int, pause_s: float) -> float:
     """Return the time until a directory's next backup, from the cost of its last one."""
     is_small = size_bytes <= HOURLY_BYTES_MAX and entries <= HOURLY_ENTRIES_MAX
-    return check_interval_s(age_s) if is_small and pause_s <= HOURLY_PAUSE_S_MAX else DAY_S
+    return HOUR_S if is_small and pause_s <= HOURLY_PAUSE_S_MAX else DAY_S
+
+
+def due_at(volume: Volume, folder: VolumeFolder, now_s: float, usual_s: float) -> float:
+    """A new directory gets most of its data early, so its interval is at most its age."""
+    age_s = now_s - seconds(folder.since)
+    return now_s + min(usual_s, max(first_backup_s(volume), age_s))
 
 
 def retry_s(took_s: float) -> float:

@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from diegod.models.backups import local
 from diegod.models.backups.thinning import DAY_S, HOUR_S, WEEK_S, thinned
 from diegod.models.cluster.disk_reserves import build_reserve_bytes, warning_bytes
+from diegod.v1.record_pb2 import Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeBackup
 
 GB = 1 << 30
@@ -60,11 +61,16 @@ def test_requested_and_consistent_backups_are_not_displaced():
     [(GB // 4, 100, 0.1, HOUR_S), (GB, 1, 0, DAY_S), (1, 10**5, 0, DAY_S), (1, 1, 2.0, DAY_S)],
 )
 def test_only_a_cheap_backup_is_hourly(size, entries, pause_s, interval_s):
-    assert local.interval_s(size, entries, pause_s, WEEK_S) == interval_s
+    assert local.interval_s(size, entries, pause_s) == interval_s
 
 
 def test_a_new_volume_is_backed_up_more_often():
-    assert [local.interval_s(1, 1, 0, age_s) for age_s in (10, 600, 4000)] == [300, 600, HOUR_S]
+    def waits(name):
+        volume = Volume(name=name, domain="shop")
+        return [local.due_at(volume, VolumeFolder(), x, HOUR_S) - x for x in (10, 600, 4000)]
+
+    assert waits("uploads") == [300, 600, HOUR_S]
+    assert waits("db_posts_shop") == [30, 600, HOUR_S]
 
 
 @given(st.integers(5, 4000), st.floats(0, 1), st.integers(0, 4096))

@@ -7,7 +7,6 @@ from diegod.cellruntime.volumes.users import DirectoryKey
 from diegod.internal.v1.volume_backup_pb2 import VolumeBackupResult
 from diegod.models.backups.volumes import gets_backups
 from diegod.models.replication.text import unavailable_state
-from diegod.models.timestamps import seconds
 from diegod.v1.record_pb2 import Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
@@ -25,9 +24,6 @@ class OwnDirectory(NamedTuple):
     @property
     def identity(self) -> tuple[str, int]:
         return self.folder.folder_id, self.folder.replication.generation
-
-    def age_s(self, now_s: float) -> float:
-        return now_s - seconds(self.folder.since)
 
     def result(self, problem: str) -> VolumeBackupResult:
         return VolumeBackupResult(name=self.volume.name, index=self.folder.index, problem=problem)

@@ -22,9 +22,16 @@ from diegod.cellruntime.volumes.backups.snapshots import (
     restore_snapshot,
 )
 from diegod.internal.v1.command_pb2 import ReportLocalBackups
-from diegod.models.backups.local import PINNED_MAX, check_interval_s, expired, interval_s, retry_s
+from diegod.models.backups.local import (
+    PINNED_MAX,
+    due_at,
+    expired,
+    first_backup_s,
+    interval_s,
+    retry_s,
+)
 from diegod.models.backups.thinning import DAY_S, HOUR_S, WEEK_S
-from diegod.models.backups.volumes import FIRST_BACKUP_S, VolumeBackupError, source_of
+from diegod.models.backups.volumes import VolumeBackupError, source_of
 from diegod.models.definitions.volume_locations import generation_of
 from diegod.models.timestamps import NS_PER_S, seconds, stamp
 from diegod.restic.errors import ResticError
@@ -60,7 +67,7 @@ class LocalVolumeBackups:
         if not (directory.gets_local_backups and self.space.share_percent):
             return False
         found = self.space.find(directory.volume, directory.folder.index)
-        first_at = seconds(directory.folder.since) + FIRST_BACKUP_S
+        first_at = seconds(directory.folder.since) + first_backup_s(directory.volume)
         wait_s = ((found and found.catalog.due_at) or first_at) - self.clock.wall()
         return wait_s <= within_s or wait_s > DAY_S  # a wrong clock delays no backup
 
@@ -76,10 +83,8 @@ class LocalVolumeBackups:
                 data, settled_ns = await self.copies.data_of(directory), (now - SETTLE_S) * NS_PER_S
                 found = await asyncio.to_thread(fingerprint, data, int(settled_ns))
                 if found.digest and found.digest == catalog.fingerprint:
-                    catalog.due_at, catalog.problem = (
-                        now + check_interval_s(directory.age_s(now)),
-                        "",
-                    )
+                    catalog.due_at = due_at(directory.volume, directory.folder, now, HOUR_S)
+                    catalog.problem = ""
                     continue
                 size_bytes = found.size_bytes
                 planned_bytes += await self.space.make_room(repository, size_bytes, planned_bytes)
@@ -102,9 +107,9 @@ class LocalVolumeBackups:
                 await repository.store(copy.parent, backup)
                 catalog.fingerprint = b"" if why else found.digest
                 catalog.problem = why and f"its newest local backup is not crash-consistent: {why}"
-                age_s = directory.age_s(started_at)
-                wait_s = interval_s(found.size_bytes, found.entries, captured.pause_s, age_s)
-                catalog.due_at = started_at + (DAY_S if why else wait_s)
+                wait_s = interval_s(found.size_bytes, found.entries, captured.pause_s)
+                wait_s = DAY_S if why else wait_s
+                catalog.due_at = due_at(directory.volume, directory.folder, taken_at_s, wait_s)
                 await repository.save()
         except FAILURES as error:
             self.note_failure(repository, started_at, problem_of(error))
