@@ -127,7 +127,7 @@ async def push(
             bindings = requested_bindings(
                 session, options.databases, target.services, is_preview=is_preview
             )
-            plan = plan_push(target, options.flags, options.unset, bindings, is_preview=expiring)
+            plan = plan_push(target, options.flags, options.unset, bindings, expires=expiring)
             print_plan(session, plan)
         return
     async with session.client() as client:

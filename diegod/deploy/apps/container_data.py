@@ -22,9 +22,19 @@ from diegod.v1.app_pb2 import AppConfig
 
 
 def with_data_volumes(
-    prepared: PreparedPush, name: str, domain: str, *, is_preview: bool
+    prepared: PreparedPush,
+    name: str,
+    domain: str,
+    *,
+    is_preview: bool = False,
+    expires: bool = False,
 ) -> PreparedPush:
-    """Mount a volume for the data that the builders have found in a new app. Raises DeployError."""
+    """Mount a volume for the data that the builders have found in a new app. Raises DeployError.
+
+    An app that expires gets none, because they would outlive it. Git removes those of its previews.
+    """
+    if expires:
+        return prepared
     found = prepared.app.found_data if prepared.app else []
     if (unmoved := [each for each in found if each.needs_change]) and not is_preview:
         details = [one_line(each.note) for each in unmoved]
@@ -36,7 +46,7 @@ def with_data_volumes(
     solved = {each.note for each in stored}
     notes = [each for each in prepared.notes if each not in solved]
     notes += _mount(prepared.config, name, domain, (each.directory for each in stored))
-    return replace(prepared, notes=notes)
+    return replace(prepared, notes=notes, gets_volumes=True)
 
 
 def mount_image_volumes(

@@ -41,7 +41,7 @@ def plan_push(
     unset: Sequence[str],
     bindings: Sequence[BindingRequest] = (),
     *,
-    is_preview: bool = False,
+    expires: bool = False,
 ) -> PushPlan:
     """Plan a first push. Raise DeployError if it would stop before the upload."""
     notes: list[str] = []
@@ -55,7 +55,7 @@ def plan_push(
     prepared = prepare_push(target, None, flags, unset)
     if assumed and not has_variable(prepared.config, DEFAULT_ENGINE.variable):
         prepared = prepare_push(target, None, flags, unset, bindings=assumed)
-    prepared = with_data_volumes(prepared, target.name, "", is_preview=is_preview)
+    prepared = with_data_volumes(prepared, target.name, "", expires=expires)
     notes += prepared.notes
     if services := ", ".join(each.database for each in bindings if each.place):
         notes.append(f"Of the services ({services}), only databases are bound: {NO_BROKER}.")

@@ -66,6 +66,7 @@ class PreparedPush:
     member: str = ""  # the app's directory in the source, if that is a workspace
     commit: str = ""  # of the checkout
     app: AppSource | None = None  # the source, with its place in the image
+    gets_volumes: bool = False  # for recognised data, as in the first push of an app
 
 
 def prepare_push(

@@ -78,8 +78,10 @@ async def push_app(
             prepare_push, adapted, base, options.flags, unset, present, bindings, lrps
         )
         if is_new:
-            is_preview = options.is_preview or _expires(options, found or GetAppReply())
-            prepared = with_data_volumes(prepared, target.name, domain, is_preview=is_preview)
+            expires = _expires(options, found or GetAppReply())
+            prepared = with_data_volumes(
+                prepared, target.name, domain, is_preview=options.is_preview, expires=expires
+            )
         if original is not None:
             prepared.config.original.CopyFrom(original)
             notes += protection_notes(original, target.name, prepared.config, own)
@@ -215,7 +217,7 @@ async def _build_and_deploy(
     else:
         commit_id = release.commit.id or prepared.commit
         release.image = await build_app(app, prepared, commit_id, no_cache=options.no_cache)
-    if app.current is None and has_own_image(release):
+    if prepared.gets_volumes and has_own_image(release):
         paths = await app.caller.patient(app.client).images.volumes(
             release.image, domain=app.domain
         )

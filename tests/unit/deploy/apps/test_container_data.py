@@ -61,6 +61,12 @@ def first_push(files, *, is_preview=False, **variables):
     return with_data_volumes(prepare(files, **variables), "shop", "d", is_preview=is_preview)
 
 
+def test_an_app_that_expires_leaves_no_volume_behind():
+    expiring = with_data_volumes(prepare(RAILS), "pr-1", "d", expires=True)
+    assert (expiring.config.volumes, expiring.gets_volumes) == ([], False)
+    assert first_push(RAILS).gets_volumes
+
+
 def mounted(files, **variables) -> list[str]:
     return [each.path for each in first_push(files, **variables).config.volumes]
 
