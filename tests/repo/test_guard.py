@@ -20,8 +20,8 @@ mount --bind "$0" /mnt; mount -t tmpfs none /tmp; cd /mnt
 """
 _CREATE = """
 ip link add dg01234567 type bridge; nft add table ip diegod_01234567; ip netns add diegod-new
-mkdir -p /sys/fs/cgroup/diegod/01234567/web /run/diegod-new $TMPDIR/disk
-mount -t tmpfs none $TMPDIR/disk; mkdir /tmp/diegod-notes; ip link add other type bridge
+mkdir -p /sys/fs/cgroup/diegod/01234567/web /run/diegod-new $TMPDIR/guarded-disk
+mount -t tmpfs none $TMPDIR/guarded-disk; mkdir /tmp/diegod-notes; ip link add other type bridge
 setsid sleep 600 &
 """
 _LIST = """
@@ -73,7 +73,7 @@ def test_a_signal_removes_all_new_resources_with_diegod_names(number):
     assert f"status {128 + number}" in output, errors
     assert {"other", "dgffffffff"} <= set(output.split())
     assert [each for each in output.split() if each.startswith("diegod")] == ["diegod-notes"]
-    for name in ("01234567", "diegod-new", "disk", "sleep"):
+    for name in ("01234567", "diegod-new", "guarded-disk", "sleep"):
         assert name not in output
 
 
@@ -83,7 +83,7 @@ def test_objects_that_another_run_may_use_are_only_reported():
     assert {"dg01234567", "tail"} <= set(output.split())
     assert "link dg01234567" in errors
     assert "sleep" not in output
-    assert "disk" not in output
+    assert "guarded-disk" not in output
 
 
 @pytest.mark.root
