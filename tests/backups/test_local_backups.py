@@ -65,7 +65,7 @@ class Cell:
         volumes = CellVolumes(self.disk / "volumes", self, None, asyncio.to_thread)
         self.space = LocalSpace(work / "local", 2, 0, no_caches, self.clock)
         copies = PrivateCopies(volumes, NoContainers(), work, 5, self.clock)
-        local = LocalVolumeBackups("c1", self.space, copies, self, self.clock)
+        local = LocalVolumeBackups("c1", self.space, copies, self, self.clock, 0.0)
         self.backups = VolumeBackups(local, DomainRepositories(access, work / "cache", 0), self)
 
     async def statuses(self):

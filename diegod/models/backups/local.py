@@ -18,7 +18,14 @@ _MARGIN_BYTES = 256 << 20
 _FIRST_OF_DATABASE_S, _RETRY_S = 30.0, 600.0
 
 
-def first_backup_s(volume: Volume) -> float:
+def first_due_at(volume: Volume, folder: VolumeFolder, agent_started_at: float) -> float:
+    """A directory that is older than its agent waits until the cell's workloads have started."""
+    if (since := seconds(folder.since)) < agent_started_at:
+        return agent_started_at + FIRST_BACKUP_S
+    return since + _first_backup_s(volume)
+
+
+def _first_backup_s(volume: Volume) -> float:
     """Return the age of a directory at its first backup. A database is ready within seconds."""
     return _FIRST_OF_DATABASE_S if database_of(volume) else FIRST_BACKUP_S
 
@@ -32,7 +39,7 @@ def interval_s(size_bytes: int, entries: int, pause_s: float) -> float:
 def due_at(volume: Volume, folder: VolumeFolder, now_s: float, usual_s: float) -> float:
     """A new directory gets most of its data early, so its interval is at most its age."""
     age_s = now_s - seconds(folder.since)
-    return now_s + min(usual_s, max(first_backup_s(volume), age_s))
+    return now_s + min(usual_s, max(_first_backup_s(volume), age_s))
 
 
 def retry_s(took_s: float) -> float:

@@ -43,7 +43,7 @@ def make_volume_backups(
         work / "local", cell.volumes.local_backup_percent, cell.min_free_disk_mb, free_caches, clock
     )
     copies = PrivateCopies(volumes, users, work, cell.volumes.backup_pause_max_s, clock)
-    local = LocalVolumeBackups(settings.node.id, space, copies, records, clock)
+    local = LocalVolumeBackups(settings.node.id, space, copies, records, clock, clock.wall())
     backups = VolumeBackups(local, repositories, records)
     return backups, VolumeRefills(
         settings.node.id, volumes, records, users, backups.restore, lambda f: asyncio.to_thread(f)

@@ -64,6 +64,14 @@ def test_only_a_cheap_backup_is_hourly(size, entries, pause_s, interval_s):
     assert local.interval_s(size, entries, pause_s) == interval_s
 
 
+def test_the_first_backup_of_an_existing_volume_waits_after_the_start_of_its_cell():
+    volume, folder = (
+        Volume(name="db_posts_shop", domain="shop"),
+        VolumeFolder(since={"seconds": 50}),
+    )
+    assert [local.first_due_at(volume, folder, started) for started in (0, 1000)] == [80, 1300]
+
+
 def test_a_new_volume_is_backed_up_more_often():
     def waits(name):
         volume = Volume(name=name, domain="shop")

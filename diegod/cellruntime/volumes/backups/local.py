@@ -26,7 +26,7 @@ from diegod.models.backups.local import (
     PINNED_MAX,
     due_at,
     expired,
-    first_backup_s,
+    first_due_at,
     interval_s,
     retry_s,
 )
@@ -62,12 +62,13 @@ class LocalVolumeBackups:
     copies: PrivateCopies
     records: LocalRecords
     clock: Clock
+    started_at: float
 
     def is_due(self, directory: OwnDirectory, within_s: float = 0.0) -> bool:
         if not (directory.gets_local_backups and self.space.share_percent):
             return False
         found = self.space.find(directory.volume, directory.folder.index)
-        first_at = seconds(directory.folder.since) + first_backup_s(directory.volume)
+        first_at = first_due_at(directory.volume, directory.folder, self.started_at)
         wait_s = ((found and found.catalog.due_at) or first_at) - self.clock.wall()
         return wait_s <= within_s or wait_s > DAY_S  # a wrong clock delays no backup
 
