@@ -202,6 +202,7 @@ def test_run_stores_a_nested_image_volume_or_warns(dev: Dev, tmp_path: Path, is_
     project, name = Project(dev, tmp_path, "default"), "saved" if is_volume else "unsaved"
     mount = "outer:/srv" if is_volume else "type=bind,source=shared,target=/srv"
     flags = ("-v", mount, "--image", "nested:1")
+    dev.run("volume", "create", "outer").succeeded()
     started = dev.run("lrp", "run", name, *flags, "--", "sleep", "1000")
     assert ("/srv/db" in started.succeeded().err) != is_volume
     project.sh(name, "echo 42 >/srv/db/table")
