@@ -73,7 +73,7 @@ class SavedFiles:
     async def save(self, handle: str, backend: ContainerBackend, volume_lock: asyncio.Lock) -> None:
         """Save the recorded paths before the container is destroyed. The caller retries errors.
 
-        Whoever holds `volume_lock` may create a volume's directory.
+        Only the holder of `volume_lock` may create a volume's directory.
         """
         record = self._records.get(handle)
         if record is None or record.is_finished:

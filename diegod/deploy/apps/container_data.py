@@ -68,7 +68,7 @@ def mount_image_volumes(
 
 
 def remove_automatic_volumes(config: AppConfig, name: str, domain: str) -> None:
-    """Remove those of a failed first push, because the next one may no longer need them."""
+    """Remove the automatic volumes of a failed first push. Each attempt derives its own."""
     remove_where(config.volumes, lambda each: is_automatic_name(domain, name, each.volume))
 
 
