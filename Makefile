@@ -27,7 +27,7 @@ Get started
 
 Daily work
   make test         run the unit tests and one cluster, or others: SUITE=compose, ARGS='tests/unit/models -k lease'
-  make lint         run ruff, shellcheck, the import contracts and the generated code check
+  make lint         run ruff, ESLint, shellcheck, the import contracts and the generated code check
   make types        run mypy in strict mode
   make reference    regenerate the tables in docs/ from the code
   make docs         build the manual as a site with search, in build/manual

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs ruff, the import contracts, the generated code check, and shellcheck on every shell script.
+# Runs ruff, the import contracts, the generated code check, ESLint and shellcheck.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -7,6 +7,7 @@ cd "$(dirname "$0")/.."
 .venv/bin/ruff format --check .
 .venv/bin/lint-imports
 sh tools/generate.sh --check
+sh tools/eslint.sh
 
 command -v shellcheck >/dev/null 2>&1 || sh tools/apt.sh shellcheck
 shellcheck .ci/run tools/*.sh packaging/deb/hand-over packaging/deb/post* packaging/deb/prerm
