@@ -223,6 +223,9 @@ class Alarm(_message.Message):
     IS_SUMMARY_FIELD_NUMBER: _builtins.int
     PROCESS_GUID_FIELD_NUMBER: _builtins.int
     DOMAIN_FIELD_NUMBER: _builtins.int
+    SINCE_FIELD_NUMBER: _builtins.int
+    SUBJECT_FIELD_NUMBER: _builtins.int
+    SUBJECT_DOMAIN_FIELD_NUMBER: _builtins.int
     kind: _builtins.str
     """Such as backup, certificate, clock, disk, firewall, isolation, log or store"""
     about: _builtins.str
@@ -247,6 +250,14 @@ class Alarm(_message.Message):
     """For the kind unsaved_data: the affected LRP"""
     domain: _builtins.str
     """For an alarm about a database or an app: its domain. Users of other domains do not get the alarm"""
+    subject: _builtins.str
+    """As in ClusterProblem. Empty: it follows from `about`"""
+    subject_domain: _builtins.str
+    """The domain of a volume. Unlike `domain`, it does not hide the alarm from clients of 0.6"""
+    @_builtins.property
+    def since(self) -> _timestamp_pb2.Timestamp:
+        """When the fault started. Unset: not known"""
+
     def __init__(
         self,
         *,
@@ -262,10 +273,13 @@ class Alarm(_message.Message):
         is_summary: _builtins.bool = ...,
         process_guid: _builtins.str = ...,
         domain: _builtins.str = ...,
+        since: _timestamp_pb2.Timestamp | None = ...,
+        subject: _builtins.str = ...,
+        subject_domain: _builtins.str = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["about", b"about", "command", b"command", "domain", b"domain", "fix", b"fix", "is_host_fault", b"is_host_fault", "is_summary", b"is_summary", "is_warning", b"is_warning", "kind", b"kind", "node_id", b"node_id", "peer", b"peer", "process_guid", b"process_guid", "what", b"what"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["about", b"about", "command", b"command", "domain", b"domain", "fix", b"fix", "is_host_fault", b"is_host_fault", "is_summary", b"is_summary", "is_warning", b"is_warning", "kind", b"kind", "node_id", b"node_id", "peer", b"peer", "process_guid", b"process_guid", "since", b"since", "subject", b"subject", "subject_domain", b"subject_domain", "what", b"what"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
