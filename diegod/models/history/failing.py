@@ -1,8 +1,10 @@
 """Decides from an LRP's history whether its site is failing, and since when."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from itertools import pairwise
+from typing import NamedTuple
 
 from diegod.models.quantities import age
 from diegod.v1.history_pb2 import FailingSite, HistoryEvent, HistoryPoint
@@ -15,17 +17,28 @@ _RECOVERY_REQUESTS = 30
 QUIET_S = 1800
 #: A streak is a failure if it reaches all of these. Two short bursts have too few intervals.
 _FAILING_PERCENT, _FAILING_ERRORS, _FAILING_INTERVALS, _SUSTAINED_S = 10, 20, 5, 60
+#: At the error rate of a failure, a run of successes below this probability is not part of it.
+_IMPROBABLE = 0.01
+
+
+class _ErrorInterval(NamedTuple):
+    since: int
+    until: int
+    errors: int
+    requests: int
+    later_successes: int  # the requests between it and the next interval with errors
 
 
 @dataclass
 class ErrorStreak:
     """The errors that continue until the present. It is built backwards from there."""
 
-    since: int  # the start of its first interval; initially the present
-    last_at: int = 0  # the start of its last interval with errors
-    requests: int = 0
-    errors: int = 0
-    intervals: int = 0  # with errors
+    now: int
+    intervals: list[_ErrorInterval] = field(default_factory=list)  # with errors, newest first
+
+    @property
+    def since(self) -> int:
+        return self.intervals[-1].since if self.intervals else self.now
 
     def extend(self, points: Sequence[HistoryPoint], interval_s: int) -> bool:
         """Add earlier points, which are oldest first. Return whether the start was among them."""
@@ -34,31 +47,51 @@ class ErrorStreak:
             at = point.at.seconds
             if point.is_paused or self.since - at - interval_s >= QUIET_S:
                 return True
-            if at >= self.since:
+            if at + interval_s > self.since:  # the shorter intervals are more exact
                 continue
+            successes = requests - errors
             requests, errors = requests + point.requests, errors + point.errors
             if point.errors and 100 * errors >= STREAK_PERCENT * requests:
-                self.since, self.last_at = at, self.last_at or at
-                self.requests += requests
-                self.errors += errors
-                self.intervals += 1
+                own = requests - successes
+                self.intervals.append(_ErrorInterval(at, at + interval_s, errors, own, successes))
                 requests = errors = 0
             elif requests >= _RECOVERY_REQUESTS and self.since - at >= _SUSTAINED_S:
                 return True
         return False
 
+    def drop_stray_errors(self, deployed_at: Sequence[int]) -> None:
+        """Drop the first errors if they are few, and ended before the others began.
+
+        A quiet site has too few requests for a recovery, so `extend` joins such errors.
+        """
+        oldest_first, start = self.intervals[::-1], 0
+        for number, (earlier, later) in enumerate(pairwise(oldest_first), start=1):
+            if number - start >= _FAILING_INTERVALS:
+                break
+            gap_s = later.since - earlier.until
+            is_redeployed = gap_s > 0 and any(earlier.until <= x < later.until for x in deployed_at)
+            chance = (1 - _error_share(oldest_first[number:])) ** earlier.later_successes
+            if is_redeployed or (gap_s >= _SUSTAINED_S and chance < _IMPROBABLE):
+                start = number
+        self.intervals = oldest_first[start:][::-1]
+
     @property
     def error_percent(self) -> int:
-        return round(100 * self.errors / max(self.requests, self.errors, 1))
+        return round(100 * _error_share(self.intervals))
 
     def is_failure(self, deployed_at: float) -> bool:
         """A deployment after the last error counts as the fix, also before the next request."""
         return (
             self.error_percent >= _FAILING_PERCENT
-            and self.errors >= _FAILING_ERRORS
-            and self.intervals >= _FAILING_INTERVALS
-            and self.last_at >= max(self.since + _SUSTAINED_S, deployed_at)
+            and sum(each.errors for each in self.intervals) >= _FAILING_ERRORS
+            and len(self.intervals) >= _FAILING_INTERVALS
+            and self.intervals[0].since >= max(self.since + _SUSTAINED_S, deployed_at)
         )
+
+
+def _error_share(intervals: Sequence[_ErrorInterval]) -> float:
+    errors = sum(each.errors for each in intervals)
+    return errors / max(sum(x.requests + x.later_successes for x in intervals), errors, 1)
 
 
 def deployment_name(event: HistoryEvent) -> str:

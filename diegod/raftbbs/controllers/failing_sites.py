@@ -71,9 +71,13 @@ class FailingSiteWatch:
     async def _check_site(
         self, lrp: DesiredLrp, router_ids: Sequence[str], known: FailingSite | None
     ) -> FailingSite | None:
+        with self._handle.state() as state:
+            deployments = [each for each in events_of(state, lrp) if each.kind in DEPLOYMENTS]
+        deployed_at = [each.at.seconds for each in deployments]
         history = await self._read(lrp, router_ids, _RECENT_S)
         streak = ErrorStreak(history.until.seconds)
-        has_start = streak.extend(history.points, history.interval_s)
+        if has_start := streak.extend(history.points, history.interval_s):
+            streak.drop_stray_errors(deployed_at)
         if not streak.is_failure(seconds(lrp.rollout.finished_at)):
             return None
         site = FailingSite(process_guid=lrp.process_guid, domain=lrp.domain)
@@ -81,17 +85,12 @@ class FailingSiteWatch:
         if known is not None and not has_start:
             known.error_percent = site.error_percent
             return known
-        latest_start = streak.since + history.interval_s
-        for length_s in _EARLIER_S:
-            if not has_start:
-                history, before = await self._read(lrp, router_ids, length_s), streak.since
-                has_start = streak.extend(history.points, history.interval_s)
-                if streak.since + history.interval_s > before:  # the shorter interval is more exact
-                    streak.since = before
-                latest_start = min(latest_start, streak.since + history.interval_s)
-        with self._handle.state() as state:
-            deployments = [each for each in events_of(state, lrp) if each.kind in DEPLOYMENTS]
-        if earlier := [each for each in deployments if each.at.seconds < latest_start]:
+        for length_s in () if has_start else _EARLIER_S:
+            history = await self._read(lrp, router_ids, length_s)
+            if streak.extend(history.points, history.interval_s):
+                streak.drop_stray_errors(deployed_at)
+                break
+        if earlier := [x for x in deployments if x.at.seconds < streak.intervals[-1].until]:
             site.deployment.CopyFrom(max(earlier, key=lambda each: each.number))
         site.since.seconds = max(streak.since, site.deployment.at.seconds)
         return site

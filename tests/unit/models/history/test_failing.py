@@ -8,13 +8,15 @@ from diegod.models.history.failing import ErrorStreak
 from diegod.v1.history_pb2 import HistoryPoint
 
 OK, BAD, IDLE = [{"requests": 90}], [{"requests": 90, "errors": 30}], [{}]
+ONE_OK = [{"requests": 1}]
 ONE_ERROR, DOWN = [{"requests": 1, "errors": 1}], [{"requests": 90, "errors": 90}]
 
 
-def start_of_failure(intervals, deployed_at=0):
+def start_of_failure(intervals, deployed_at=0, earlier_deployments=()):
     points = [HistoryPoint(at={"seconds": 10 * n}, **each) for n, each in enumerate(intervals)]
     streak = ErrorStreak(10 * len(points))
     streak.extend(points, 10)
+    streak.drop_stray_errors(earlier_deployments)
     return streak.since // 10 if streak.is_failure(deployed_at) else None
 
 
@@ -29,6 +31,9 @@ CASES = {
     "a recovery": (DOWN * 200 + OK * 6, None),
     "an earlier failure": (DOWN * 100 + OK * 10 + BAD * 10, 110),
     "a restart of the routers": (OK + BAD * 10 + IDLE * 20 + BAD, 1),
+    "one error, a few successes, and a failure": (ONE_ERROR + ONE_OK * 9 + DOWN * 7, 10),
+    "one error long before a short burst": (ONE_ERROR + ONE_OK * 9 + DOWN * 5, None),
+    "a site that is down half of the time": ((DOWN * 3 + OK * 3) * 5, 0),
     "no more visits": (BAD * 10 + IDLE * 180, None),
     "just started again": ([DOWN[0] | {"is_paused": True}] * 50 + DOWN * 2, None),
 }
@@ -42,6 +47,16 @@ def test_the_start_of_a_failure_is_derived_from_the_intervals(intervals, start):
 def test_a_deployment_ends_a_failure_unless_the_errors_continue():
     assert start_of_failure(BAD * 10 + IDLE, deployed_at=95) is None
     assert start_of_failure(BAD * 11, deployed_at=95) == 0
+
+
+def test_a_few_errors_under_earlier_versions_do_not_start_the_failure():
+    intervals = (ONE_ERROR + IDLE * 4) * 6 + DOWN * 7
+    assert start_of_failure(intervals, earlier_deployments=range(45, 300, 50)) == 30
+
+
+@pytest.mark.parametrize("first", [DOWN * 3, DOWN * 7 + IDLE * 9], ids=["no gap", "a failure"])
+def test_a_deployment_that_does_not_fix_the_failure_does_not_restart_it(first):
+    assert start_of_failure(first + DOWN * 7, earlier_deployments=[10 * len(first)]) == 0
 
 
 @pytest.mark.parametrize("requests", [5, 50])

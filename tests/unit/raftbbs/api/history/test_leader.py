@@ -73,6 +73,17 @@ async def test_a_failing_site_is_reported_with_the_start_of_the_failure_and_its_
     assert leader.bbs.member.failing_sites == []
 
 
+@pytest.mark.parametrize(("length_s", "within_s"), [(130, 0), (3000, 0), (9000, 60)])
+async def test_an_earlier_stray_error_is_not_the_start_of_a_failure(leader, length_s, within_s):
+    began = leader.now - length_s
+    leader.store.add(began - 900, began - 890, {WEB: traffic(1, 1)})
+    leader.store.add(began - 500, began - 490, {WEB: traffic(8)})
+    leader.store.add(began, leader.now, {WEB: traffic(length_s, length_s)})
+    await leader.watch.check()
+    [site] = leader.bbs.member.failing_sites
+    assert abs(site.since.seconds - began) <= within_s
+
+
 async def test_routers_that_cannot_respond_are_reported_as_gaps(leader, monkeypatch):
     monkeypatch.setattr(router_streams, "_CONNECTS_WITHIN_S", 0.01)
     leader.store.add(leader.now - 10, leader.now, {WEB: traffic(5)})
