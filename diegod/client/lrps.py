@@ -140,7 +140,7 @@ class Lrps:
         """Apply STOP, START, RESTART, PAUSE, RESUME, PROMOTE or ROLLBACK, and return the result.
 
         PAUSE, RESUME and PROMOTE apply to a rolling update in progress. `to_version` is the target
-        of a ROLLBACK; 0 means the last stable version before the current one. With
+        of a ROLLBACK; 0 means the last stable version with another definition. With
         `after_dependencies`, a RESTART waits until the LRP's dependencies are met.
         """
         request = lrp_pb2.ControlLrpRequest(

@@ -46,7 +46,7 @@ def of_lrp(lrp: DesiredLrp) -> Iterator[Command]:
     if state == Rollout.ROLLING:
         yield "pause the rollout", ("lrp", "pause", guid)
     if lrp.version > 1:
-        yield "roll back to the previous version", ("lrp", "rollback", guid)
+        yield "roll back to the previous definition", ("lrp", "rollback", guid)
     yield "add an instance", ("lrp", "scale", guid, str(lrp.instances + 1))
     yield "replace every instance", ("lrp", "restart", guid)
     yield "follow its logs", ("logs", "-f", f"lrp:{guid}")

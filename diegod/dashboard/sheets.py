@@ -17,7 +17,7 @@ from diegod.deploy.lookup.refs import split_instance
 from diegod.deploy.lookup.subject import CELL, LRP, SCHEDULE, TASK, Subject
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.errors import DomainError, Reason
-from diegod.v1.record_pb2 import ActualLrp, Task
+from diegod.v1.record_pb2 import ActualLrp, LrpVersion, Task
 from diegod.views.cell_fields import cell_fields
 from diegod.views.cluster_facts import read_cluster_facts
 from diegod.views.explain_text import fields, filter_view, headline
@@ -62,6 +62,7 @@ async def sheet(client: "Client", kind: str, ref: str, now: float, context: str 
     brain = ActiveBrain(client)
     tables, domain = [], _other_domain(client, subject)
     instances = subject.instances if subject.lrp is not None else []
+    versions: Sequence[LrpVersion] = ()
     if subject.lrp is not None and subject.index is None:
         first = await explained_lrp(client, subject.lrp, around, brain, now)
         versions = (await client.lrps.history(ref)).versions
@@ -85,7 +86,7 @@ async def sheet(client: "Client", kind: str, ref: str, now: float, context: str 
         ],
         "output": _container(output_of(subject)),
         "actions": OfferFilter(await read_user(client), caller_domain(client), context).forms(
-            _offers(subject)
+            _offers(subject, versions[::-1])
         ),
     }
 
@@ -179,7 +180,7 @@ def _commands(subject: Subject) -> Iterable[Command]:
     return commands.of_lrp(subject.lrp.desired_lrp)
 
 
-def _offers(subject: Subject) -> Iterable[ActionRequest]:
+def _offers(subject: Subject, past: Sequence[LrpVersion]) -> Iterable[ActionRequest]:
     if subject.task is not None:
         return offers.of_task(subject.task)
     if subject.cell is not None:
@@ -187,4 +188,4 @@ def _offers(subject: Subject) -> Iterable[ActionRequest]:
     if subject.schedule is not None:
         return offers.of_schedule(subject.schedule)
     assert subject.lrp is not None
-    return offers.of_lrp(subject.lrp.desired_lrp) if subject.index is None else ()
+    return offers.of_lrp(subject.lrp.desired_lrp, past) if subject.index is None else ()

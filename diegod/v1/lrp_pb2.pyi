@@ -330,7 +330,7 @@ class ControlLrpRequest(_message.Message):
     process_guid: _builtins.str
     verb: Global___ControlLrpRequest.Verb.ValueType
     to_version: _builtins.int
-    """For ROLLBACK: the target version. 0: the last stable version before the current one"""
+    """For ROLLBACK: the target version. 0: the last stable version with another definition"""
     expected_revision: _builtins.int
     cause: _builtins.str
     after_dependencies: _builtins.bool

@@ -337,7 +337,7 @@ def test_dashboard_actions_work_on_a_service_a_task_and_a_cell(team, tmp_path):
         "is now at version 2"
         in team.act(cookie, "lrp/promote", "acted", "shop", version="1")[-1]["error"]
     )
-    assert act("lrp/abort", version="2")["rollout"]["state"] == "DONE"
+    assert act("lrp/abort", version="2", target="1")["rollout"]["state"] == "DONE"
     version = act("lrp/env", variable="SECRET", value="second")["version"]
     assert act("lrp/promote", version=str(version))["rollout"]["state"] == "DONE"
     lines = events_of(team.request("/logs/lrp/acted?q=started+with", cookie))[0]["lines"]
@@ -356,7 +356,7 @@ def test_dashboard_actions_work_on_a_service_a_task_and_a_cell(team, tmp_path):
     assert act("lrp/start")["counts"]["running"] == 2
     restarted = act("lrp/restart")["version"]
     assert restarted > version
-    assert act("lrp/rollback", version=str(restarted))["version"] == restarted + 1
+    assert act("lrp/rollback", version=str(restarted), target="3")["version"] == restarted + 1
     act("cell/drain", "cell-1", "")
     assert {each["cell_id"] for each in records(team, "ps")} == {"cell-2"}
     act("cell/uncordon", "cell-1", "")

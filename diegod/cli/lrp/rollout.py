@@ -24,7 +24,7 @@ from diegod.cli.terminal.verbs import verb
 from diegod.deploy.documents.lrps import store
 from diegod.deploy.lookup.refs import split_instance
 from diegod.deploy.lookup.workloads import find_lrp
-from diegod.deploy.lrp_control import control, roll, stop_lrp
+from diegod.deploy.lrp_control import control, roll, roll_back_lrp, stop_lrp
 from diegod.deploy.waiting.lrps import (
     wait_until_replaced,
     was_running,
@@ -42,11 +42,9 @@ if TYPE_CHECKING:
     from diegod.client.lrps import Verb
 
 
-async def _roll(
-    session: Session, name: str, asked: "Verb.ValueType", *, detach: bool, to_version: int = 0
-) -> None:
+async def _roll(session: Session, name: str, asked: "Verb.ValueType", *, detach: bool) -> None:
     async with session.client() as client:
-        desired = await roll(session, client, name, asked, detach=detach, to_version=to_version)
+        desired = await roll(session, client, name, asked, detach=detach)
     print_changed(session, [desired])
 
 
@@ -131,7 +129,7 @@ async def rollback(
             "--to",
             metavar="VERSION",
             min=0,
-            help="Version to roll back to; 0 means the last stable version.",
+            help="Version to roll back to; 0 means the last stable one with another definition.",
         ),
     ] = 0,
     detach: DetachOption = False,
@@ -143,7 +141,7 @@ async def rollback(
     nothing else. Routes retain their basic authentication and allow-lists.
 
     Examples:
-        # Roll back to the last stable version
+        # Roll back to the previous stable definition, skipping restarts
         diegod lrp rollback web
 
         # Roll back to a specific version
@@ -151,7 +149,9 @@ async def rollback(
         diegod lrp rollback web --to 3
     """
     await _confirm(session, name, "diegod lrp rollback")
-    await _roll(session, name, ControlLrpRequest.ROLLBACK, detach=detach, to_version=to)
+    async with session.client() as client:
+        desired = await roll_back_lrp(session, client, name, to, detach=detach)
+    print_changed(session, [desired])
 
 
 @verb(app, "pause", finds_names=True)

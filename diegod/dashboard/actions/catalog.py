@@ -79,6 +79,11 @@ def _roll(verb: "Verb.ValueType") -> Effect:
     return effect
 
 
+async def _roll_back_lrp(call: ActionCall) -> None:
+    await _lrp(call)
+    await lrp_control.roll_back_lrp(call.caller, call.client, call.name, int(call.values["target"]))
+
+
 async def _scale_lrp(call: ActionCall) -> None:
     guid, count = (await _lrp(call)).process_guid, int(call.values["instances"])
     scaled = await call.client.lrps.scale(guid, count, cause="diegod lrp scale")
@@ -219,16 +224,20 @@ _IN_DOMAIN = {
         "Scale", "lrp scale {name} {instances}", _scale_lrp, _SCALE, _INSTANCES
     ),
     "lrp/rollback": DashboardAction(
-        "Roll back", "lrp rollback {name}", _roll(ControlLrpRequest.ROLLBACK),
-        f"The last stable version replaces version {{version}}. {_FILES}", given=("version",),
+        "Roll back to version {target}", "lrp rollback {name} --to {target}", _roll_back_lrp,
+        f"Version {{target}} replaces version {{version}}. {_FILES}", given=("version", "target"),
+    ),
+    "lrp/discard": DashboardAction(
+        "Discard the waiting version", "lrp rollback {name}", _roll_back_lrp,
+        "Version {version} stays.", given=("version", "target"),
     ),
     "lrp/promote": DashboardAction(
         "Promote the canaries", "lrp promote {name}", _roll(ControlLrpRequest.PROMOTE),
         f"Version {{version}} replaces all other instances. {_FILES}", given=("version",),
     ),
     "lrp/abort": DashboardAction(
-        "Abort the canaries", "lrp rollback {name}", _roll(ControlLrpRequest.ROLLBACK),
-        "The last stable version replaces the canaries.", given=("version",),
+        "Abort the canaries", "lrp rollback {name} --to {target}", _roll_back_lrp,
+        "Version {target} replaces the canaries.", given=("version", "target"),
     ),
     "lrp/env": DashboardAction(
         "Set a variable", "lrp update {name} -e {variable}={value}", _set_lrp_variable, _RESTART,

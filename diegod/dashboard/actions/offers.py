@@ -4,6 +4,8 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from diegod.dashboard.actions.requests import ActionRequest
 from diegod.dashboard.apps import ShownApp
+from diegod.deploy.lrp_control import rollback_changes
+from diegod.models.lifecycle.rollback_targets import default_target
 from diegod.specs.apps.procfile import WEB
 from diegod.specs.apps.rollback import (
     restore_commands,
@@ -13,7 +15,7 @@ from diegod.specs.apps.rollback import (
 )
 from diegod.v1.app_pb2 import Release
 from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.record_pb2 import Cell, DesiredLrp, Rollout, Task, TaskSchedule
+from diegod.v1.record_pb2 import Cell, DesiredLrp, LrpVersion, Rollout, Task, TaskSchedule
 
 
 def of_app(shown: ShownApp, rollback: Iterable[ActionRequest]) -> Iterator[ActionRequest]:
@@ -45,8 +47,8 @@ def of_project(name: str, lrps: Iterable[DesiredLrp]) -> Iterator[ActionRequest]
     return _controls("project", name, name, lrps)
 
 
-def of_lrp(lrp: DesiredLrp) -> Iterator[ActionRequest]:
-    """Yield the actions for an LRP.
+def of_lrp(lrp: DesiredLrp, past: Sequence[LrpVersion]) -> Iterator[ActionRequest]:
+    """Yield the actions for an LRP. `past` has its versions, oldest first.
 
     An app's LRP has none: it is changed through the app, so that the releases stay accurate.
     """
@@ -55,14 +57,25 @@ def of_lrp(lrp: DesiredLrp) -> Iterator[ActionRequest]:
     guid, seen = lrp.process_guid, {"version": str(lrp.version)}
     if lrp.rollout.state == Rollout.CANARIES and not lrp.stopped:
         yield ActionRequest("lrp/promote", guid, lrp.domain, seen)
-        yield ActionRequest("lrp/abort", guid, lrp.domain, seen)
-    elif lrp.version > 1 and not lrp.stopped:
-        yield ActionRequest("lrp/rollback", guid, lrp.domain, seen)
+    if not lrp.stopped:
+        yield from _lrp_rollback(lrp, past)
     yield from _controls("lrp", guid, lrp.domain, [lrp])
     if not lrp.stopped and lrp.mode != LrpDefinition.GLOBAL:
         yield ActionRequest("lrp/scale", guid, lrp.domain, {"instances": str(lrp.instances)})
     if not lrp.stopped:
         yield ActionRequest("lrp/env", guid, lrp.domain)
+
+
+def _lrp_rollback(lrp: DesiredLrp, past: Sequence[LrpVersion]) -> Iterator[ActionRequest]:
+    """Yield what `lrp rollback` would do, with its target and the target's differences."""
+    guid, values = lrp.process_guid, {"version": str(lrp.version), "target": str(lrp.version)}
+    if lrp.HasField("waiting"):
+        yield ActionRequest("lrp/discard", guid, lrp.domain, values)
+    elif target := default_target(lrp, past, lambda each: each.definition):
+        key = "lrp/abort" if lrp.rollout.state == Rollout.CANARIES else "lrp/rollback"
+        values["target"] = str(target.version)
+        effects = [f"Changes: {'; '.join(rollback_changes(past[-1], target))}"]
+        yield ActionRequest(key, guid, lrp.domain, values, effects=effects)
 
 
 def _controls(

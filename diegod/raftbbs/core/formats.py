@@ -10,6 +10,7 @@ This version runs two formats:
         Domains are isolated by default, except those that exist when the format is raised. A port
         can be marked as inferred from its image.
         The leader carries out the operations of databases, and a database's record has a revision.
+        An LRP's rollback skips restarts, and restarts push no definition out of its history.
 
 A rule checks `view.cluster_format() >= FORMAT_8`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster

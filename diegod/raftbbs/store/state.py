@@ -477,7 +477,8 @@ class StateWriter(StateView):
             key = number + number_key(owner.definition_revision)
             transaction.put(self.tables.lrp_definitions, key, decided.definition)
         if decided.versions:
-            versions.write(self.tables, transaction, number, row, decided.versions)
+            cluster_format = self.cluster_format()
+            versions.write(self.tables, transaction, number, row, decided.versions, cluster_format)
         if decided.versions or decided.definition is not None:
             instances = self._each_instance(_process_prefix(row.process_guid))
             versions.drop_unused_definitions(self.tables, transaction, number, row, instances)

@@ -273,7 +273,8 @@ class Verification:
     def _check_lrp_versions(self) -> None:
         """Check that an LRP's recent versions have consecutive numbers, and each has a definition.
 
-        One older version may precede them: the one that a failed update would roll back to.
+        Older versions may precede them: stable ones, and the one that a failed update would roll
+        back to.
         """
         tables, transaction = self._tables, self._transaction
         number, following, latest, stable = b"", 0, 0, 0
@@ -287,8 +288,9 @@ class Verification:
                 number = key[:_NUMBER_BYTES]
                 latest, following, stable = self._kept_versions(number)
             version = LrpVersion.FromString(stored)
-            if stable == version.definition_revision and version.version <= following:
-                stable, expected = 0, version.version
+            is_target = version.outcome == version.STABLE or stable == version.definition_revision
+            if is_target and version.version <= following:
+                expected = version.version
             else:
                 following = expected = following + 1
             in_order = version_key(number, expected) == key and version.version == expected

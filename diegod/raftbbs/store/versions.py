@@ -6,11 +6,13 @@ roll back to it, or an instance runs it. `core.lrps.versions` defines what a ver
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from diegod.models.lifecycle.rollback_targets import origins
+from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.store.environment import ReadTransaction, WriteTransaction
 from diegod.raftbbs.store.tables import Tables, number_of
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, LrpVersion
 
-#: Versions retained for each LRP, plus an older one if a failed update would roll back to it.
+#: Versions retained for each LRP, and definitions that retain their last stable version.
 VERSIONS_KEPT = 20
 _NUMBER_BYTES = 8
 _VERSION_BYTES = 4
@@ -32,20 +34,34 @@ def write(
     number: bytes,
     row: DesiredLrp,
     versions: Sequence[LrpVersion],
+    cluster_format: int,
 ) -> None:
     """Write an LRP's new or changed versions, and delete all but the last `VERSIONS_KEPT`.
 
-    The version that a failed update would roll back to is retained, however old it is.
+    The version that a failed update would roll back to is retained, however old it is. So is the
+    last stable version of each recent definition, however many restarts have followed it.
     """
     for each in versions:
         key = version_key(number, each.version)
         transaction.put(tables.lrp_versions, key, each.SerializeToString(deterministic=True))
     first = version_key(number, max(0, row.version - VERSIONS_KEPT + 1))
     old = list(transaction.scan(tables.lrp_versions, start=number, stop=first))
-    rollback_key = _rollback_key(old, row.rollout.stable_definition_revision)
+    retained = {_rollback_key(old, row.rollout.stable_definition_revision)}
+    # For 0.6 only: the check of the format. Its members count restarts like other versions.
+    if old and cluster_format >= FORMAT_8:
+        targets = _rollback_targets(read(tables, transaction, number))
+        retained.update(version_key(number, each) for each in targets)
     for key, _ in old:
-        if key != rollback_key:
+        if key not in retained:
             transaction.delete(tables.lrp_versions, key)
+
+
+def _rollback_targets(past: Sequence[LrpVersion]) -> Iterator[int]:
+    """Yield the last stable version of each of the last `VERSIONS_KEPT` definitions."""
+    origin = origins(past)
+    recent = [*dict.fromkeys(reversed(origin.values()))][:VERSIONS_KEPT]
+    stable = {origin[x.version]: x.version for x in past if x.outcome == LrpVersion.STABLE}
+    return (stable[each] for each in recent if each in stable)
 
 
 def _rollback_key(old: Sequence[tuple[bytes, bytes]], stable: int) -> bytes:

@@ -235,9 +235,13 @@ class RolloutProgress:
         return f"{self.cli} {verb} {ref or self.desired.process_guid}{flag}"
 
     def _or_back(self) -> str:
-        """Return the rollback hint. Without a stable version, `rollback` needs --to."""
-        version = self.desired.version
-        if self.desired.rollout.stable_definition_revision:
+        """Return the rollback hint.
+
+        `rollback` needs --to without a stable version, and to undo only a restart.
+        """
+        version, rollout = self.desired.version, self.desired.rollout
+        is_default = rollout.way_back_revision or rollout.rolled_back
+        if rollout.stable_definition_revision and (is_default or rollout.state == Rollout.CANARIES):
             return f". To roll back: {self._command('lrp rollback')}"
         if version > 1:
             return f". To roll back: {self._command('lrp rollback')} --to {version - 1}"
@@ -363,14 +367,12 @@ class RolloutProgress:
 
     def _without_more_room(self) -> str:
         """Return hints that need no extra capacity. None of them causes an outage."""
-        version = self.desired.version
         if not self._is_rolling():
             count = len(self.up_since)
             if count:
                 return f". To scale down: {self._command('lrp scale')} {count}"
             return f". To remove it: {self._command('lrp rm')}"
-        to = "" if self.desired.rollout.stable_definition_revision else f" --to {version - 1}"
-        ways = f". To roll back: {self._command('lrp rollback')}{to}"
+        ways = self._or_back()
         if starts_first(self.desired):
             update = self._command("lrp update")
             ways += f". To stop each old instance first: {update} --order stop-first"

@@ -1,14 +1,16 @@
-"""Checks the invariants of finished instances and status checks, at each change of a row.
+"""Checks the invariants of finished instances, status checks and rollbacks.
 
 A finished instance is never run again unless a user requests it or its version is replaced. An
-instance that passes its status check is not stopped in favour of a replacement that does not.
+instance that passes its status check is not stopped in favour of a replacement that does not. A
+rollback without a version changes the definition, unless it aborts canaries.
 """
 
 from typing import TYPE_CHECKING
 
-from diegod.internal.v1.command_pb2 import Command
+from diegod.internal.v1.command_pb2 import Command, ControlLrp
 from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
-from diegod.v1.record_pb2 import ActualLrp, Cell, Change
+from diegod.v1.lrp_pb2 import ControlLrpRequest
+from diegod.v1.record_pb2 import ActualLrp, Cell, Change, DesiredLrp, Rollout
 from tests.sim.rows import Row
 
 if TYPE_CHECKING:
@@ -21,8 +23,12 @@ class LifecycleCheck:
     def __init__(self, ring: "Ring") -> None:
         self._ring = ring
         self._rows = ring.history.rows
+        #: For the definition revision of each restart: the revision that it copies.
+        self._origins: dict[int, int] = {}
 
     def judge(self, command: Command, before: Row | None, change: Change) -> None:
+        if isinstance(before, DesiredLrp) and before.version != change.desired_lrp.version:
+            self._judge_version(command.control_lrp, before, change.desired_lrp)
         if not isinstance(before, ActualLrp):
             return
         after, counts = change.actual_lrp, self._ring.counts
@@ -32,6 +38,16 @@ class LifecycleCheck:
             self._judge_finished(command, before)
         elif command.HasField("retire_instance") and before.health == ActualLrp.HEALTHY:
             self._judge_replaced(before)
+
+    def _judge_version(self, control: ControlLrp, before: DesiredLrp, after: DesiredLrp) -> None:
+        old, new = before.definition_revision, after.definition_revision
+        origin = self._origins.get(old, old)
+        if control.verb == ControlLrpRequest.RESTART:
+            self._origins[new] = origin
+        is_default = control.verb == ControlLrpRequest.ROLLBACK and not control.to_version
+        is_abort = before.rollout.state == Rollout.CANARIES
+        if is_default and not is_abort and self._origins.get(new, new) == origin:
+            self._ring.complain(f"the rollback of {after.process_guid} only undid a restart")
 
     def _judge_finished(self, command: Command, row: ActualLrp) -> None:
         """Check a change to a finished instance.

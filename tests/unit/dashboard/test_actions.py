@@ -115,7 +115,7 @@ async def test_a_malformed_action_is_rejected_with_its_cause(site, form):
 @pytest.mark.parametrize("key", ACTIONS)
 def test_the_equivalent_command_exists_and_quotes_its_values(key):
     typed = "it's {name}; $(reboot)"
-    values = {"instances": "2", "release": "3", "version": "4", "process": "web"}
+    values = {"instances": "2", "release": "3", "version": "4", "target": "2", "process": "web"}
     names = dict.fromkeys(("variable", "key", "database", "app", "old", "host", "engine"), "A")
     flags = {"memory": "", "replace": "--replace", "use": "", "moment": "2026-12-24T08:00:00Z"}
     flags |= {"size": "9", "replicas": "3", "settings": "a=1\nb=", "extensions": "", "workload": ""}
@@ -150,9 +150,32 @@ def test_an_action_that_can_interrupt_a_service_needs_confirmation():
     assert immediate == {"start", "run", "backup", "uncordon"}
 
 
-async def test_the_available_actions_depend_on_the_state_and_the_user(site):
+def set_versions(site, *memory_mb):
+    """Give the LRP one stable version for each value, and return it."""
+    versions = site.cluster.calls["LrpService/History"].versions
+    del versions[:]
+    for number, each in reversed([*enumerate(memory_mb, start=1)]):
+        fields = {"outcome": "STABLE", "definition": {"memory_mb": each}}
+        versions.add(version=number, definition_revision=number, **fields)
     lrp = site.cluster.calls["LrpService/Get"].desired_lrp
-    lrp.version, lrp.rollout.state = 2, Rollout.CANARIES
+    lrp.version = lrp.definition_revision = len(memory_mb)
+    return lrp
+
+
+async def test_the_rollback_of_a_service_names_its_target_and_skips_restarts(site):
+    set_versions(site, 64, 64)
+    assert (await titles(site, "/sheet/lrp/web"))[0] == "Restart"
+    lrp = set_versions(site, 32, 64, 64)
+    offer = json.loads((await site.get("/sheet/lrp/web"))[1])["actions"][0]
+    assert offer["title"] == "Roll back to version 1"
+    assert offer["warning"].endswith("Changes: memory_mb: 64 → 32.")
+    lrp.waiting.SetInParent()
+    assert (await titles(site, "/sheet/lrp/web"))[0] == "Discard the waiting version"
+
+
+async def test_the_available_actions_depend_on_the_state_and_the_user(site):
+    lrp = set_versions(site, 32, 64)
+    lrp.rollout.state = Rollout.CANARIES
     offered = await titles(site, "/sheet/lrp/web")
     assert offered[:2] == ["Promote the canaries", "Abort the canaries"]
     lrp.stopped = True

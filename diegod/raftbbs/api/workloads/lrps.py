@@ -162,7 +162,7 @@ class LrpService:
             row = state.desired_lrp(request.process_guid)
             if row is None or (row.HasField("waiting") and not request.to_version):
                 return
-            target = requested_version(row, history(state, row), request.to_version)
+            target = requested_version(state, row, history(state, row), request.to_version)
             revision = row.definition_revision
             if isinstance(target, LrpVersion) and target.definition_revision != revision:
                 target.definition.CopyFrom(_definition(state, row, target.definition_revision))

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.databases.members import change_problem
 from diegod.models.errors import Reason
-from diegod.models.lifecycle import rollout_lifecycle
+from diegod.models.lifecycle import rollback_targets, rollout_lifecycle
 from diegod.models.lifecycle.canaries import revision_with_share
 from diegod.models.replication.mounts import combination_problem
 from diegod.models.timestamps import set_stamp, stamp
@@ -131,7 +131,7 @@ def _roll_back(asked: _ControlRequest) -> Decision:
     desired.ClearField("waiting")
     if had_waiting and asked.to_version in (0, desired.version):
         return changed(desired, versions=versions.updated_current_version(asked.view, desired))
-    target = requested_version(desired, past, asked.to_version)
+    target = requested_version(asked.view, desired, past, asked.to_version)
     if isinstance(target, Refused):
         return target
     if target.definition_revision == desired.definition_revision:
@@ -155,28 +155,30 @@ def _roll_back(asked: _ControlRequest) -> Decision:
 
 
 def requested_version(
-    desired: DesiredLrp, past: list[LrpVersion], to_version: int
+    view: View, desired: DesiredLrp, past: list[LrpVersion], to_version: int
 ) -> LrpVersion | Refused:
-    """Return the rollback's target: the requested version, or the last other stable one."""
-    for each in reversed(past):
-        if to_version and each.version == to_version:
-            return each
-        is_other = each.definition_revision != desired.definition_revision
-        if not to_version and is_other and each.outcome == LrpVersion.STABLE:
-            return each
+    """Return the rollback's target: the requested version, or else the default one."""
     if not to_version:
-        others = ", ".join(
-            str(each.version)
-            for each in past
-            if each.definition_revision != desired.definition_revision
-        )
-        way_out = f". Choose a version with --to: {others}" if others else ""
-        return _impossible(desired, f"has no earlier stable version to roll back to{way_out}")
+        target = _default_target(view, desired, past)
+        return target or _impossible(desired, rollback_targets.no_target_text(desired, past))
+    for each in past:
+        if each.version == to_version:
+            return each
     kept = ", ".join(str(each.version) for each in past)
     return Refused(
         Reason.RESOURCE_NOT_FOUND,
         f"version {to_version} of {desired.process_guid} is not in its history. Available "
         f"versions: {kept}",
+    )
+
+
+def _default_target(view: View, desired: DesiredLrp, past: list[LrpVersion]) -> LrpVersion | None:
+    # For 0.6 only: its members do not skip restarts.
+    if view.cluster_format() < FORMAT_8:
+        return rollback_targets.last_stable(rollback_targets.other_revisions(desired, past))
+    guid = desired.process_guid
+    return rollback_targets.default_target(
+        desired, past, lambda each: view.lrp_definition(guid, each.definition_revision)
     )
 
 

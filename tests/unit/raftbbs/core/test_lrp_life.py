@@ -194,13 +194,15 @@ class LrpLife(RuleBasedStateMachine):
         if not hasattr(self, "web") or self.web.is_gone():
             return
         row, versions = self.web.row(), self.web.versions()
-        assert len(versions) <= VERSIONS_KEPT + 1  # the extra one is the rollback target
+        assert len(versions) <= 2 * VERSIONS_KEPT + 1  # the extra ones are rollback targets
         numbers = [each.version for each in versions]
         first = max(1, row.version - VERSIONS_KEPT + 1)
         stable = row.rollout.stable_definition_revision
-        older = [e.definition_revision for e in versions if e.version < first]
+        older = [
+            e.definition_revision for e in versions if e.version < first and e.outcome != e.STABLE
+        ]
         assert [n for n in numbers if n >= first] == list(range(first, row.version + 1))
-        assert older in ([], [stable]), "but for the last ones only the way back is kept"
+        assert older in ([], [stable]), "an older version is stable, or the way back"
         assert versions[-1].definition_revision == row.definition_revision
         current = [each for each in versions if each.outcome == LrpVersion.CURRENT]
         assert current in ([], [versions[-1]])

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from diegod.raftbbs.store.verification import verify
 from diegod.v1.definition_pb2 import CrashPolicy, Dependency, LrpDefinition, UpdatePolicy
 from diegod.v1.record_pb2 import PlacementNeeds, Rollout
 from tests.unit.raftbbs.core.lrp_scenario import Verb, Web
@@ -86,6 +87,74 @@ def test_a_rollback_can_target_a_specific_version(web: Web) -> None:
     assert not web.brain("finish_rollout")
     assert not web.control(Verb.ROLLBACK).reason
     assert web.definition() == b"v3", "the last stable one before the present"
+
+
+def roll_out(web: Web, *steps: bytes | None) -> None:
+    """Finish a rollout of each definition. None is a restart."""
+    for definition in steps:
+        assert not (web.desire(definition) if definition else web.control(Verb.RESTART).reason)
+        assert not web.brain("finish_rollout")
+
+
+@pytest.mark.parametrize("restarts", [1, 45])
+def test_a_rollback_skips_restarts(web: Web, restarts: int) -> None:
+    roll_out(web, b"bad", *[None] * restarts)
+    assert not web.control(Verb.ROLLBACK).reason
+    assert (web.definition(), web.versions()[-1].copy_of) == (b"v1", 1)
+    assert not web.brain("finish_rollout")
+    assert not web.control(Verb.ROLLBACK).reason
+    assert web.definition() == b"bad", "a second rollback undoes the first"
+
+
+def test_a_rollback_skips_a_failed_restart_and_its_automatic_rollback(web: Web) -> None:
+    roll_out(web, b"bad")
+    stable = web.row().definition_revision
+    web.control(Verb.RESTART)
+    assert not web.brain("fail_rollout", reason="why")
+    assert web.row().definition_revision == stable
+    assert not web.control(Verb.ROLLBACK).reason
+    assert web.definition() == b"v1"
+
+
+def test_a_rollback_skips_a_restart_that_was_then_changed_in_place(web: Web) -> None:
+    roll_out(web, b"bad", None)
+    assert not web.desire(b"bad, with a route", in_place_of=web.row().definition_revision)
+    assert not web.control(Verb.ROLLBACK).reason
+    assert web.definition() == b"v1"
+
+
+def test_a_rollback_fails_if_no_stable_definition_differs(web: Web) -> None:
+    roll_out(web, None)
+    web.desire(b"never stable")
+    roll_out(web, b"v1")
+    refused = web.control(Verb.ROLLBACK)
+    assert (refused.reason, web.row().version) == (ILLEGAL, 4)
+    assert refused.message.endswith("--to: 1, 2, 3")
+
+
+def test_a_rollback_only_aborts_the_canaries_of_a_restart(web: Web) -> None:
+    roll_out(web, b"v2")
+    stable = web.row().definition_revision
+    web.control(Verb.RESTART)
+    assert not web.brain("await_promotion")
+    assert not web.control(Verb.ROLLBACK).reason
+    assert web.row().definition_revision == stable
+
+
+def test_restarts_count_as_versions_at_the_format_of_the_previous_release(tmp_path: Path) -> None:
+    board = ReplicaBoard.open(tmp_path, cluster_format=7).with_brain().with_cell("c1")
+    web = Web(board)
+    roll_out(web, b"v1", b"bad", *[None] * 25)
+    assert not web.control(Verb.ROLLBACK).reason
+    assert (web.definition(), len(web.versions())) == (b"bad", 20)
+    board.environment.close()
+
+
+def test_the_history_retains_one_old_version_of_each_of_twenty_definitions(web: Web) -> None:
+    for number in range(2, 31):
+        roll_out(web, b"v%d" % number, None)
+    assert [each.version for each in web.versions()] == [*range(21, 40, 2), *range(40, 60)]
+    verify(web.board.environment)
 
 
 def test_a_rollback_without_an_available_version_is_rejected(web: Web) -> None:
