@@ -17,7 +17,7 @@ from diegod.deploy.lookup.refs import split_instance
 from diegod.deploy.lookup.subject import CELL, LRP, SCHEDULE, TASK, Subject
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.errors import DomainError, Reason
-from diegod.v1.record_pb2 import ActualLrp, LrpVersion, Task
+from diegod.v1.record_pb2 import ActualLrp, LrpVersion
 from diegod.views.cell_fields import cell_fields
 from diegod.views.cluster_facts import read_cluster_facts
 from diegod.views.explain_text import fields, filter_view, headline
@@ -84,7 +84,6 @@ async def sheet(client: "Client", kind: str, ref: str, now: float, context: str 
             {"what": what, "command": command_line(in_domain(words, domain), context)}
             for what, words in _commands(subject)
         ],
-        "output": _container(output_of(subject)),
         "actions": OfferFilter(await read_user(client), caller_domain(client), context).forms(
             _offers(subject, versions[::-1])
         ),
@@ -118,26 +117,6 @@ def table(title: str, view: RecordView[R], rows: Sequence[R]) -> Sheet:
         "rows": [[row[n] for n in filled] for row in texts],
         "nothing": view.nothing,
     }
-
-
-def output_of(subject: Subject) -> Task | ActualLrp | None:
-    """Return the task or instance if it has had a container, and therefore has a log."""
-    if subject.task is not None:
-        return subject.task if subject.task.cell_id else None
-    if subject.index is None:
-        return None
-    had_one = [row for row in subject.instances if row.cell_id or row.last_cell_id]
-    return had_one[0] if had_one else None
-
-
-def _container(of: Task | ActualLrp | None) -> str:
-    """Return the guid of the container whose log is shown.
-
-    An instance gets a new container when it is restarted or replaced.
-    """
-    if of is None:
-        return ""
-    return of.task_guid if isinstance(of, Task) else of.instance_guid
 
 
 def _filled(

@@ -89,13 +89,19 @@ class Tab:
         assert "error" not in result, (method, result["error"])
         return result["result"]
 
-    async def attach(self) -> None:
-        """Attach to a new page, which receives all later commands."""
+    async def attach(self) -> str:
+        """Attach to a new page, which receives all later commands. Return its session."""
         target = await self.tell("Target.createTarget", url="about:blank")
         found = await self.tell("Target.attachToTarget", targetId=target["targetId"], flatten=True)
         self._session_id = found["sessionId"]
         for domain in ("Page", "Runtime", "Log"):
             await self.tell(f"{domain}.enable")
+        return self._session_id
+
+    async def select(self, session_id: str) -> None:
+        """Return to a page that `attach` has opened."""
+        self._session_id = session_id
+        await self.tell("Page.bringToFront")
 
     async def open(self, url: str) -> None:
         await self.tell("Page.navigate", url=url)

@@ -4,7 +4,7 @@ import json
 import os
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from http.cookiejar import CookieJar
 from pathlib import Path
@@ -19,6 +19,7 @@ from tests.cluster.router_process import router
 from tests.cluster.terminal import Done, new_terminal
 from tests.cluster.waiting import until
 from tests.ingress.image import APPS, archive
+from tests.ingress.page_socket import PageSocket
 from tests.ingress.site import IMAGE, Response, Site
 from tests.unit.router.self_signed import self_signed
 
@@ -104,7 +105,19 @@ class Team:
     ) -> list[dict]:
         """Return the events of an action. The last one has its result."""
         form = {"action": action, "name": name, "domain": domain, "values": values}
-        return events_of(self.request("/action", cookie, form))
+        with self.socket("/action", cookie) as socket:
+            socket.send(form)
+            return [*socket.events()]
+
+    def socket(self, path: str, cookie: str, **headers: str) -> closing[PageSocket]:
+        """Open a WebSocket as the page would."""
+        own = {"Cookie": cookie, "Origin": self.url, **self._address_header}
+        return closing(PageSocket(self.site.connect(HOST, tls=True), path, own | headers))
+
+    def logs(self, path: str, cookie: str) -> list[dict]:
+        """Return the events of a search in the logs."""
+        with self.socket(f"/logs/{path}", cookie) as socket:
+            return [*socket.events()]
 
     def forge(self, **forgery) -> None:
         build_opener(ProxyHandler({})).open(
@@ -164,12 +177,6 @@ class Team:
             return self.site.request(host, "/session", tls=True).status == 401
 
         until("the dashboard responds", responds, WAIT_S)
-
-
-def events_of(response: Response) -> list[dict]:
-    assert response.status == 200, response.body
-    lines = response.body.decode().splitlines()
-    return [json.loads(line.removeprefix("data: ")) for line in lines if line.startswith("data: ")]
 
 
 @contextmanager

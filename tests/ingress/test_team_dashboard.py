@@ -5,7 +5,7 @@ import json
 import os
 import signal
 import time
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from pathlib import Path
 from subprocess import PIPE
@@ -16,10 +16,11 @@ from diegod.cli.terminal.errors import REFUSED
 from diegod.models import limits
 from diegod.process.ports import free_ports
 from tests.cluster.browser import chromium
+from tests.cluster.many_tabs import scale_with_ten_tabs
 from tests.cluster.terminal import ended, new_terminal
 from tests.cluster.waiting import until
 from tests.ingress.site import IMAGE
-from tests.ingress.team import CLIENT_SECRET, COOKIE, HOST, WAIT_S, ZONE, events_of, running_team
+from tests.ingress.team import CLIENT_SECRET, COOKIE, HOST, WAIT_S, ZONE, running_team
 
 pytestmark = pytest.mark.timeout(400)
 
@@ -204,22 +205,21 @@ def test_a_user_of_one_domain_sees_no_more_of_another_than_the_cli_shows(team, t
         assert listed
         assert [*map(json.loads, team.request(f"/v1/{path}", cookie).body.splitlines())] == listed
     records_ = ("lrp/private", "lrp/private/0", "task/report")
-    denied = [
-        f"/{page}/{each}" for page in ("sheet", "story", "output", "logs") for each in records_
-    ]
-    denied += ["/v1/lrps/private", "/v1/tasks/report", "/logs/project/shop", "/logs/app/shop/any"]
-    for path in denied:
-        assert b"is not allowed" in team.request(f"{path}?q=hush", cookie).body, path
+    denied = [f"/{page}/{each}" for page in ("sheet", "story") for each in records_]
+    for path in (*denied, "/v1/lrps/private", "/v1/tasks/report"):
+        assert b"is not allowed" in team.request(path, cookie).body, path
+    for path in (*records_, "project/shop", "app/shop/any"):
+        [event] = team.logs(f"{path}?q=hush", cookie)
+        assert "is not allowed" in event["end"], path
     for view in ("apps", "projects", "routes", "volumes", "charts"):
         assert b"private" not in team.request(f"/view/{view}", cookie).body
     assert "is not allowed" in team.act(cookie, "lrp/stop", "private", "shop")[-1]["error"]
     owner = team.cookie(team.proof_of("ann"))
-    assert b"hush-value" in team.request("/logs/lrp/private?q=hush", owner).body
-    with closing(team.site.connect(HOST, tls=True)) as connection:
-        connection.request("GET", "/board", headers={"Cookie": cookie})
-        board = connection.getresponse().readline()
-    assert b'"private"' in board
-    assert b"hush" not in board
+    assert "hush-value" in json.dumps(team.logs("lrp/private?q=hush", owner))
+    with team.socket("/board", cookie) as socket:
+        board = json.dumps(next(socket.events()))
+    assert '"private"' in board
+    assert "hush" not in board
 
 
 @pytest.mark.ci
@@ -239,10 +239,14 @@ async def test_an_app_on_a_sibling_host_name_cannot_use_the_session(team, tab):
       const send = (path, more) => fetch("{team.url}" + path, {{ credentials: "include", ...more }})
         .then((response) => response.text(), () => "");
       const post = {{ method: "POST", body: {json.dumps(stop)} }};
+      const connect = (path) => new Promise((done) => {{
+        const socket = new WebSocket("{team.url.replace("https", "wss")}" + path);
+        socket.onopen = () => (socket.send(post.body), done("open"));
+        socket.onclose = () => done("");
+      }});
       return Promise.all([
-        send("/session"), send("/action", {{ ...post, mode: "no-cors" }}),
-        send("/sign-out", {{ ...post, mode: "no-cors" }}),
-        send("/action", {{ ...post, headers: {{ "Content-Type": "application/json" }} }}),
+        send("/session"), send("/sign-out", {{ ...post, mode: "no-cors" }}),
+        connect("/action"), connect("/board"),
       ]);
     }})()""")
     assert outcomes == [""] * 4
@@ -258,8 +262,11 @@ async def test_an_app_on_a_sibling_host_name_cannot_use_the_session(team, tab):
         team.url.replace("https", "http"),
         "",
     ):
-        for path in ("/action", "/sign-in", "/sign-in/begin", "/sign-out"):
+        for path in ("/new-app", "/sign-in", "/sign-in/begin", "/sign-out"):
             assert team.request(path, cookie, json.loads(stop), Origin=origin).status == 403
+        for path in ("/action", "/board", "/logs/lrp/sibling"):
+            with team.socket(path, cookie, Origin=origin) as socket:
+                assert socket.status == 403
     assert team.request("/v1/lrps", cookie, **{"Sec-Fetch-Site": "same-site"}).status == 403
     assert not lrp_of(team, "sibling")["stopped"]
 
@@ -283,13 +290,17 @@ def test_no_workload_gets_the_requests_for_the_dashboard(team):
     assert "LRP wildcard has a route" in done.err
 
 
+async def test_ten_tabs_follow_logs_and_run_an_action(team, tab):
+    run_service(team, "shown", "shop")
+    await team.sign_in_with_link(tab, "ann")
+    await scale_with_ten_tabs(tab, lambda: team.open(tab, "lrp/shown"), "shown", "started with")
+
+
 def test_one_session_cannot_occupy_all_connections(team):
     cookie, other = team.cookie(team.proof_of("rita")), team.cookie(team.proof_of("ann"))
     with ExitStack() as stack:
         for _ in range(limits.DASHBOARD_SESSION_REQUESTS_MAX):
-            connection = stack.enter_context(closing(team.site.connect(HOST, tls=True)))
-            connection.request("GET", "/board", headers={"Cookie": cookie})
-            assert stack.enter_context(connection.getresponse()).status == 200
+            assert stack.enter_context(team.socket("/board", cookie)).status == 101
         assert "too many open requests" in rejection(team.request("/session", cookie), 502)
         assert team.request("/session", other).status == 200
 
@@ -311,13 +322,14 @@ def test_signing_out_or_losing_the_mapping_ends_a_session(team):
     assert "Max-Age=0" in team.request("/sign-out", first, {}).headers["Set-Cookie"]
     for path in ("/session", "/board", "/view/apps"):
         assert [team.request(path, each).status for each in (first, first[:-9], "")] == [401] * 3
-    with closing(team.site.connect(HOST, tls=True)) as connection:
-        connection.request("GET", "/board", headers={"Cookie": second})
-        stream = connection.getresponse()
-        assert stream.readline().startswith(b"data: ")
+    with team.socket("/board", second) as socket:
+        events = socket.events()
+        assert next(events)["cards"]
         user = ("user", "add", "blog-team", "--role", "operator", "-d", "blog")
         assert "signed out: blog-writers" in team.site.run(*user).err
-        until("the stream ends", lambda: not connection.sock.recv(1 << 16), WAIT_S)
+        revoked_at = time.monotonic()
+        assert all("cards" in each for each in events)  # until the stream ends
+        assert time.monotonic() < revoked_at + WAIT_S
     team.site.run(*user, "--group", "blog-writers")
     assert team.request("/session", second).status == 401
 
@@ -340,7 +352,7 @@ def test_dashboard_actions_work_on_a_service_a_task_and_a_cell(team, tmp_path):
     assert act("lrp/abort", version="2", target="1")["rollout"]["state"] == "DONE"
     version = act("lrp/env", variable="SECRET", value="second")["version"]
     assert act("lrp/promote", version=str(version))["rollout"]["state"] == "DONE"
-    lines = events_of(team.request("/logs/lrp/acted?q=started+with", cookie))[0]["lines"]
+    lines = team.logs("lrp/acted?q=started+with", cookie)[0]["lines"]
     assert [line[0] for line in lines] == sorted(line[0] for line in lines)
     assert {line[1] for line in lines if line[2].endswith("second")} == {"acted/0", "acted/1"}
     assert {line[2].removeprefix("started with ") for line in lines} == {
@@ -350,7 +362,7 @@ def test_dashboard_actions_work_on_a_service_a_task_and_a_cell(team, tmp_path):
     }
     assert act("lrp/scale", instances="0")["instances"] == 0
     until("the instances are gone", lambda: not records(team, "ps"))
-    assert b"acted/1 (previous)" in team.request("/logs/lrp/acted?q=second", cookie).body
+    assert "acted/1 (previous)" in json.dumps(team.logs("lrp/acted?q=second", cookie))
     act("lrp/scale", instances="2")
     assert act("lrp/stop")["stopped"]
     assert act("lrp/start")["counts"]["running"] == 2
@@ -431,7 +443,7 @@ def test_dashboard_actions_work_on_an_app_and_a_project(team, tmp_path):
     assert len(first) == 2
     assert first.isdisjoint(act("app/restart", "kiosk"))
     act("app/env", "kiosk", variable="GREETING", value="hello")
-    assert b"<b>hello</b>" in team.request("/logs/app/shop/kiosk?q=serving", cookie).body
+    assert "<b>hello</b>" in json.dumps(team.logs("app/shop/kiosk?q=serving", cookie))
     bad = team.act(cookie, "app/env", "kiosk", "shop", variable="A B", value="")[-1]
     assert bad["result"] == "failed"
     assert not act("app/stop", "kiosk")
@@ -444,7 +456,7 @@ def test_dashboard_actions_work_on_an_app_and_a_project(team, tmp_path):
     team.site.run("compose", "-f", str(file), "up", "-d")
     [project] = team.request("/view/projects", cookie).json["projects"]
     assert [each["title"] for each in project["actions"]] == ["Restart", "Stop"]
-    assert b'"cook/0", "cooking"' in team.request("/logs/project/shop?q=cook", cookie).body
+    assert '"cook/0", "cooking"' in json.dumps(team.logs("project/shop?q=cook", cookie))
     assert not act("project/stop", "shop")
     started = act("project/start", "shop")
     assert started

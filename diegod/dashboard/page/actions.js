@@ -1,7 +1,7 @@
 // The buttons that change the cluster, and the dialog that confirms an action and shows its progress.
 import { command, keep, make, say, set } from "./elements.js";
 import { domainField, field } from "./inputs.js";
-import { post, read } from "./server.js";
+import { runAction } from "./server.js";
 
 const LOST = "The connection was lost. The action may have continued: check the page before you repeat it.";
 
@@ -62,8 +62,9 @@ export function openDialog(offer, onDone = null) {
       progress.append(`${line}\n`);
       progress.scrollTop = progress.scrollHeight;
     }
-    if (!event.result && !event.error) return;
+    if (!event.result) return;
     isRunning = false;
+    if (event.result === "unknown") return show(LOST, "odd");
     show(event.error ? `Failed: ${event.error}` : "Done.", event.error ? "failed" : "good");
     document.dispatchEvent(new Event("actiondone"));
     if (event.error) question.hidden = confirm.hidden = !fields.length; // the user can correct the values
@@ -78,7 +79,7 @@ export function openDialog(offer, onDone = null) {
     say(next, `Open ${opens.split("/").at(-1)}`);
   }
 
-  async function run() {
+  function run() {
     values = { ...offer.values, ...Object.fromEntries(fields.map((each) => [each.input.name, each.read()])) };
     [question.hidden, confirm.hidden, progress.hidden, isRunning] = [true, true, true, true];
     progress.replaceChildren();
@@ -86,9 +87,7 @@ export function openDialog(offer, onDone = null) {
     close.focus();
     show("In progress. It continues if you close this.", "odd");
     const offset = -new Date(values.moment || Date.now()).getTimezoneOffset();
-    await readEvents(post("action", { action: offer.action, name: offer.name, domain: domain?.read() ?? offer.domain, values, utc_offset_minutes: offset }), receive);
-    if (isRunning) show(LOST, "odd");
-    isRunning = false;
+    runAction({ action: offer.action, name: offer.name, domain: domain?.read() ?? offer.domain, values, utc_offset_minutes: offset }, receive);
   }
 
   form.addEventListener("submit", (event) => {
@@ -122,21 +121,4 @@ function reminderOf(dialog, title) {
       set(state, "class", `state ${look}`);
     },
   };
-}
-
-// EventSource cannot send a POST.
-async function readEvents(pending, receive) {
-  try {
-    const response = await pending;
-    if (!response.ok) return receive(await read(response));
-    const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-    let rest = "";
-    for (let part = await reader.read(); !part.done; part = await reader.read()) {
-      const complete = (rest + part.value).split("\n\n");
-      rest = complete.pop();
-      for (const each of complete) receive(JSON.parse(each.slice("data: ".length)));
-    }
-  } catch {
-    // The caller reports that there was no result.
-  }
 }

@@ -3,7 +3,9 @@
 // The cluster serves the page only with HTTPS, and `diegod dashboard` only without it.
 export const isHosted = location.protocol === "https:";
 export const DISCONNECTED = isHosted ? "the dashboard is not available" : "disconnected: run diegod dashboard again";
+const REJECTED = `the connection failed. ${isHosted ? "Try" : "Open a new link of diegod dashboard in this browser, and try"} again`;
 const RECONNECT_MS = 2000;
+const SILENCE_MS = 15000; // the server sends a heartbeat every 5 s
 const PROBLEMS = { 404: "not found", 429: "too many requests. Try again in a minute" };
 
 // Returns the JSON of a response. After a failure, it has `error`.
@@ -26,36 +28,86 @@ export function post(path, form = {}) {
   return fetch(path, { method: "POST", headers, body: JSON.stringify(form), referrerPolicy: "same-origin" });
 }
 
+// Opens a WebSocket, because streamed responses would use up the browser's six HTTP connections.
+// `onLost` is called if the socket closes or is silent, and learns whether it had opened.
+function openSocket(path, { onOpen, onEvent, onLost }) {
+  const socket = new WebSocket(new URL(path, location.href).href.replace(/^http/, "ws"));
+  let [timer, wasOpen] = [0, false];
+
+  function expectMessage() {
+    clearTimeout(timer);
+    timer = setTimeout(lose, SILENCE_MS);
+  }
+
+  function close() {
+    clearTimeout(timer);
+    socket.onmessage = socket.onclose = null;
+    socket.onopen = () => socket.close(); // the browser logs an error for an aborted handshake
+    if (wasOpen) socket.close();
+  }
+
+  function lose() {
+    close();
+    socket.close();
+    onLost(wasOpen);
+  }
+
+  socket.onopen = () => {
+    wasOpen = true;
+    expectMessage();
+    onOpen(socket);
+  };
+  socket.onmessage = ({ data }) => {
+    expectMessage();
+    if (data !== "{}") onEvent(JSON.parse(data));
+  };
+  socket.onclose = lose;
+  expectMessage();
+  return { close };
+}
+
 // `onEvent` also learns whether an event is the first of its connection. `onState` gets live, connecting or ended.
 export function events(path, onEvent, onState) {
-  let source = null;
-  let timer = 0;
-  let isClosed = false;
-  function connect() {
-    let isFirst = true;
-    source = new EventSource(path);
-    source.addEventListener("open", () => {
+  let [socket, timer, isFirst] = [null, 0, true];
+  const handlers = {
+    onOpen() {
       isFirst = true;
       onState("live");
-    });
-    source.addEventListener("message", (event) => {
-      onEvent(JSON.parse(event.data), isFirst);
+    },
+    onEvent(event) {
+      onEvent(event, isFirst);
       isFirst = false;
-    });
-    source.addEventListener("error", async () => {
-      const hasGivenUp = source.readyState === EventSource.CLOSED;
-      onState(hasGivenUp && !isHosted ? "ended" : "connecting");
-      if (!hasGivenUp || !isHosted) return;
-      if ((await request("session")).isSignedOut) location.reload();
-      else if (!isClosed) timer = setTimeout(connect, RECONNECT_MS); // another member may take over
-    });
-  }
+    },
+    async onLost(wasOpen) {
+      onState(wasOpen || isHosted ? "connecting" : "ended"); // another member may take over
+      timer = setTimeout(connect, RECONNECT_MS);
+      if (isHosted && (await request("session")).isSignedOut) location.reload();
+    },
+  };
+  const connect = () => (socket = openSocket(path, handlers));
   connect();
   return {
     close() {
-      isClosed = true;
       clearTimeout(timer);
-      source.close();
+      socket.close();
     },
   };
+}
+
+// Passes each event of an action to `onEvent`. The last one has a `result`, which is "unknown" after a lost connection.
+export function runAction(form, onEvent) {
+  const query = isHosted ? "" : `?${new URLSearchParams({ token: localStorage.getItem("token") })}`;
+  const socket = openSocket(`action${query}`, {
+    onOpen: (opened) => opened.send(JSON.stringify(form)),
+    onEvent(event) {
+      if (event.result) socket.close();
+      onEvent(event);
+    },
+    async onLost(wasOpen) {
+      if (wasOpen) return onEvent({ result: "unknown" });
+      // A script cannot read the response to a rejected handshake.
+      const { error = REJECTED } = await request("session");
+      onEvent({ result: "failed", error: `the action was not started: ${error}` });
+    },
+  });
 }

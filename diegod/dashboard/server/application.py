@@ -10,6 +10,7 @@ from aiohttp import web
 
 from diegod.dashboard.server.responses import HEADERS, failure, plain
 from diegod.dashboard.server.routes import ROUTES, ViewerHandler
+from diegod.dashboard.server.sockets import is_upgrade
 from diegod.dashboard.server.webhooks import WEBHOOK
 from diegod.dashboard.viewer import Viewer
 from diegod.models.errors import DomainError
@@ -89,14 +90,15 @@ def _for_viewer(gate: DashboardGate, handler: ViewerHandler) -> Handler:
 
 
 def _same_origin(scheme: str, handler: Handler) -> Handler:
-    """Wrap a handler so that it rejects cross-origin POST requests.
+    """Wrap a handler so that it rejects cross-origin POST requests and WebSockets.
 
     An app on a sibling host name is the same site, so SameSite does not stop its requests.
     """
 
     async def handle(request: web.Request) -> web.StreamResponse:
         own = f"{scheme}://{request.headers.get('Host', '')}".lower()
-        is_foreign = request.method == "POST" and request.headers.get("Origin", "").lower() != own
+        needs_origin = request.method == "POST" or is_upgrade(request)
+        is_foreign = needs_origin and request.headers.get("Origin", "").lower() != own
         found = request.match_info
         if is_foreign and found.http_exception is None and found.route.name != WEBHOOK:
             return plain(_CROSS_SITE, 403)

@@ -8,6 +8,7 @@ from aiohttp import web
 from diegod.dashboard.auth import Admission, is_for_us
 from diegod.dashboard.server.application import Handler
 from diegod.dashboard.server.responses import plain
+from diegod.dashboard.server.routes import ACTION_PATH
 from diegod.dashboard.viewer import Viewer
 from diegod.models.errors import DomainError, Reason
 
@@ -45,8 +46,10 @@ class LocalGate:
         return plain(_STRANGER, 403)
 
     def viewer(self, request: web.Request) -> AbstractAsyncContextManager[Viewer]:
-        token = request.headers.get("Diegod-Token", "")
-        if request.method == "POST" and not self.admission.has_used(token):
+        """A browser cannot add a header to a WebSocket, so an action's token is in its query."""
+        token = request.headers.get("Diegod-Token", request.query.get("token", ""))
+        needs_token = request.method == "POST" or request.path == ACTION_PATH
+        if needs_token and not self.admission.has_used(token):
             message = "open a new link of diegod dashboard in this browser, and try again"
             raise DomainError(Reason.PERMISSION_DENIED, message)
         return nullcontext(self.own_viewer)

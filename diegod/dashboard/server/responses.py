@@ -3,6 +3,7 @@
 import asyncio
 import json
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 from aiohttp import web
@@ -26,6 +27,7 @@ HEADERS = {
 _STATUSES = {
     ("POST", Reason.INVALID_REQUEST): 400,
     ("POST", Reason.PERMISSION_DENIED): 403,
+    ("GET", Reason.PERMISSION_DENIED): 403,
     ("GET", Reason.RESOURCE_NOT_FOUND): 404,
     ("HEAD", Reason.RESOURCE_NOT_FOUND): 404,
 }
@@ -65,11 +67,16 @@ async def json_body(request: web.Request) -> Mapping[str, Any]:
 
     The content type must be JSON, which a form on another site cannot send.
     """
-    try:
+    text = b""
+    with suppress(TimeoutError):
         async with asyncio.timeout(BODY_S):
-            body = json.loads(await request.read())
-    except (ValueError, RecursionError, TimeoutError):
-        body = None
-    if request.content_type != "application/json" or not isinstance(body, dict):
-        raise DomainError(Reason.INVALID_REQUEST, "the request must contain a JSON object")
-    return body
+            text = await request.read()
+    return json_object(text if request.content_type == "application/json" else b"")
+
+
+def json_object(text: str | bytes) -> Mapping[str, Any]:
+    """Raises DomainError."""
+    with suppress(ValueError, RecursionError):
+        if isinstance(found := json.loads(text), dict):
+            return found
+    raise DomainError(Reason.INVALID_REQUEST, "the request must contain a JSON object")

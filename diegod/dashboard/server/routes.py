@@ -4,32 +4,29 @@ The contents of responses belong in `board`, `sheets`, `views`, `logs`, `documen
 """
 
 import asyncio
-from codecs import getincrementaldecoder
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
 
 from aiohttp import web
 
 from diegod.dashboard import documents, logs, sheets
-from diegod.dashboard.actions.running import parse_action
+from diegod.dashboard.actions.running import Progress, parse_action
 from diegod.dashboard.board import Focus
 from diegod.dashboard.log_lines import LineBuffer
 from diegod.dashboard.new_app import connect_command
 from diegod.dashboard.rights import read_user
 from diegod.dashboard.server.responses import as_json, begin_events, json_body, send
+from diegod.dashboard.server.sockets import PageSocket, open_socket, receive_object, stream
 from diegod.dashboard.viewer import Viewer
 from diegod.models.errors import DomainError
 from diegod.specs.json_form import json_form
 from diegod.v1.event_pb2 import WatchRequest
-from diegod.v1.stream_pb2 import LogChunk
 from diegod.v1.user_pb2 import User
 
 ViewerHandler = Callable[[Viewer, web.Request], Awaitable[web.StreamResponse]]
 
+ACTION_PATH = "/action"
 #: The minimum interval between updates. A busy cluster changes faster than users can see.
 _FRAME_S = 0.1
-_HEARTBEAT_S = 15.0
-_LINES = 1000
 _DIGITS_MAX = 19  # of a revision
 
 
@@ -40,18 +37,20 @@ async def _session(viewer: Viewer, request: web.Request) -> web.StreamResponse:
 
 
 async def _action(viewer: Viewer, request: web.Request) -> web.StreamResponse:
-    progress = viewer.actions.start(parse_action(await json_body(request)))
-    stream = await begin_events(request)
-    with suppress(ConnectionError):
-        while True:
-            try:
-                event = await asyncio.wait_for(progress.get(), _HEARTBEAT_S)
-            except TimeoutError:
-                event = {}
-            await send(stream, event)
-            if "result" in event:
-                break
-    return stream
+    """Run the action of the socket's first message, and stream its progress."""
+    socket = await open_socket(request)
+    try:
+        progress = viewer.actions.start(parse_action(await receive_object(socket)))
+    except DomainError as error:
+        return await stream(socket, socket.send_json({"result": "failed", "error": error.message}))
+    return await stream(socket, _send_progress(socket, progress))
+
+
+async def _send_progress(socket: PageSocket, progress: Progress) -> None:
+    while True:
+        await socket.send_json(event := await progress.get())
+        if "result" in event:
+            return
 
 
 async def _new_app(viewer: Viewer, request: web.Request) -> web.StreamResponse:
@@ -60,55 +59,52 @@ async def _new_app(viewer: Viewer, request: web.Request) -> web.StreamResponse:
 
 
 async def _logs(viewer: Viewer, request: web.Request) -> web.StreamResponse:
-    """Stream log lines.
-
-    Search results are sent together, because a later log may have newer lines.
-    """
-    kind, ref = request.match_info["kind"], request.match_info["ref"]
-    if kind not in logs.KINDS:
+    if request.match_info["kind"] not in logs.KINDS:
         raise web.HTTPNotFound
+    socket = await open_socket(request)
+    return await stream(socket, _send_logs(socket, viewer, request))
+
+
+async def _send_logs(socket: PageSocket, viewer: Viewer, request: web.Request) -> None:
     try:
-        selection = logs.parse_selection(request.query)
+        await _send_lines(socket, viewer, request)
+        await socket.send_json({"end": ""})
     except DomainError as error:
-        return as_json({"error": error.message}, status=400)
-    buffer, stream = LineBuffer(request.query.get("q", "")), await begin_events(request)
+        await socket.send_json({"end": error.message})
+
+
+async def _send_lines(socket: PageSocket, viewer: Viewer, request: web.Request) -> None:
+    """Search results are sent together, because a later log may have newer lines."""
+    kind, ref = request.match_info["kind"], request.match_info["ref"]
+    selection, buffer = logs.parse_selection(request.query), LineBuffer(request.query.get("q", ""))
     reading = asyncio.create_task(
         logs.read_logs(viewer.client, viewer.clock, kind, ref, selection, buffer)
     )
-    is_done, sent_at = False, viewer.clock.monotonic()
+    is_done = False
     try:
         while not is_done:
             is_done = bool((await asyncio.wait([reading], timeout=_FRAME_S))[0])
-            taken = buffer.take() if is_done or not selection.is_search else None
-            if taken or viewer.clock.monotonic() > sent_at + _HEARTBEAT_S:
-                await send(stream, taken or {})
-                sent_at = viewer.clock.monotonic()
+            if (is_done or not selection.is_search) and (taken := buffer.take()):
+                await socket.send_json(taken)
         reading.result()
-        await send(stream, {"end": ""})
-    except DomainError as error:
-        await send(stream, {"end": error.message})
-    except ConnectionError:
-        pass
     finally:
         reading.cancel()
-    return stream
 
 
 async def _board(viewer: Viewer, request: web.Request) -> web.StreamResponse:
-    """Stream the current cards and then their changes, at most ten times per second."""
-    stream = await begin_events(request)
-    reader = viewer.board.open(Focus(request.query.get("lrp", ""), request.query.get("cell", "")))
+    socket = await open_socket(request)
+    focus = Focus(request.query.get("lrp", ""), request.query.get("cell", ""))
+    return await stream(socket, _send_cards(socket, viewer, focus))
+
+
+async def _send_cards(socket: PageSocket, viewer: Viewer, focus: Focus) -> None:
+    """Send the current cards and then their changes, at most ten times per second."""
+    reader = viewer.board.open(focus)
     try:
         while True:
-            try:
-                await asyncio.wait_for(reader.changed(), _HEARTBEAT_S)
-            except TimeoutError:
-                await stream.write(b":\n\n")
-                continue
-            await send(stream, {"now": viewer.clock.wall(), "cards": reader.take()})
+            await reader.changed()
+            await socket.send_json({"now": viewer.clock.wall(), "cards": reader.take()})
             await asyncio.sleep(_FRAME_S)
-    except ConnectionError:
-        return stream
     finally:
         viewer.board.close(reader)
 
@@ -131,44 +127,23 @@ async def _view(viewer: Viewer, request: web.Request) -> web.StreamResponse:
     return as_json(view)
 
 
-async def _output(viewer: Viewer, request: web.Request) -> web.StreamResponse:
-    """Stream the tail of a log, and follow it until the container exits."""
-    of = sheets.output_of(await sheets.subject_of(viewer.client, *_named(request)))
-    if of is None:
-        raise web.HTTPNotFound
-    stream = await begin_events(request)
-    decoders = {
-        each: getincrementaldecoder("utf-8")("replace") for each in LogChunk.Stream.values()
-    }
-    try:
-        async for chunk in viewer.client.logs(of, follow=True, tail_lines=_LINES):
-            text = decoders[chunk.stream].decode(chunk.data)
-            await send(stream, {"text": text, "is_error": chunk.stream == LogChunk.STDERR})
-        await send(stream, {"end": ""})
-    except DomainError as error:
-        await send(stream, {"end": error.message})
-    except ConnectionError:
-        pass
-    return stream
-
-
 async def _events(viewer: Viewer, request: web.Request) -> web.StreamResponse:
     """Stream every change, with its revision as the event ID so that browsers can resume."""
     last = request.headers.get("Last-Event-ID", "")
     revision = int(last) if last.isdecimal() and len(last) <= _DIGITS_MAX else 0
-    stream = await begin_events(request)
+    response = await begin_events(request)
     watch = WatchRequest(from_revision=revision, changes_only=not revision)
     try:
         async for reply in viewer.client.watch(watch):
             for change in reply.changes:
-                await send(stream, json_form(change), change.revision)
+                await send(response, json_form(change), change.revision)
             if not reply.changes:
-                await stream.write(b":\n\n")
+                await response.write(b":\n\n")
     except DomainError as error:
-        await send(stream, {"error": error.message})
+        await send(response, {"error": error.message})
     except ConnectionError:
         pass
-    return stream
+    return response
 
 
 async def _documents(viewer: Viewer, request: web.Request) -> web.StreamResponse:
@@ -195,12 +170,11 @@ ROUTES: Sequence[tuple[str, str, ViewerHandler]] = (
     ("GET", "/board", _board),
     ("GET", "/sheet/{kind}/{ref:.+}", _sheet),
     ("GET", "/story/{kind}/{ref:.+}", _story),
-    ("GET", "/output/{kind}/{ref:.+}", _output),
     ("GET", "/logs/{kind}/{ref:.+}", _logs),
     ("GET", "/view/{name}", _view),
     ("GET", "/view/{name}/{ref:.+}", _view),
     ("GET", "/v1/events", _events),
     ("GET", "/v1/{path:.*}", _documents),
-    ("POST", "/action", _action),
+    ("GET", ACTION_PATH, _action),
     ("POST", "/new-app", _new_app),
 )

@@ -128,11 +128,19 @@ class Site:
         async with self.browser.get(self.url + path, headers=headers) as answer:
             return answer, await answer.text()
 
-    async def post(self, form: Any, **headers: str) -> tuple[int, str]:
-        """Request an action, as the page does."""
-        headers = {"Origin": self.url, "Diegod-Token": self.token} | headers
-        async with self.browser.post(f"{self.url}/action", json=form, headers=headers) as answer:
-            return answer.status, await answer.text()
+    def socket(self, path: str, **headers: str) -> Any:
+        """Return the context manager of a WebSocket, as the page opens it."""
+        return self.browser.ws_connect(self.url + path, headers={"Origin": self.url} | headers)
+
+    async def act(self, form: Any, **headers: str) -> list[Any]:
+        """Run an action as the page does, and return its events."""
+        async with self.socket(f"/action?token={self.token}", **headers) as socket:
+            await socket.send_json(form)
+            return [event async for each in socket if (event := each.json())]
+
+    async def messages(self, path: str, count: int) -> list[Any]:
+        async with self.socket(path) as socket:
+            return [await socket.receive_json(timeout=5) for _ in range(count)]
 
     async def view(self, path: str) -> Any:
         answer, text = await self.get(f"/view/{path}")

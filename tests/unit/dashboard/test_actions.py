@@ -6,6 +6,7 @@ import shlex
 from itertools import groupby
 
 import pytest
+from aiohttp import WSServerHandshakeError
 
 from diegod.dashboard.actions.catalog import ACTIONS
 from diegod.dashboard.actions.requests import ActionRequest
@@ -30,8 +31,10 @@ async def site():
         yield await site.admitted()
 
 
-def events_of(text):
-    return [json.loads(each.removeprefix("data: ")) for each in text.split("\n\n") if each]
+async def rejection(site, path, **headers):
+    with pytest.raises(WSServerHandshakeError) as rejected:
+        await site.socket(path, **headers)
+    return rejected.value.status
 
 
 async def titles(site, path):
@@ -39,7 +42,7 @@ async def titles(site, path):
 
 
 async def test_an_action_reports_its_command_its_progress_and_its_result(site):
-    assert events_of((await site.post(CANCEL))[1]) == [
+    assert await site.act(CANCEL) == [
         {"command": "diegod --context prod task cancel nightly-report"},
         {"text": "task nightly-report is cancelled"},
         {"result": "done"},
@@ -49,7 +52,7 @@ async def test_an_action_reports_its_command_its_progress_and_its_result(site):
 async def test_a_failed_step_fails_a_backup(site):
     failed = BackupProgress(text="the disk is full", severity=BackupProgress.FAILED)
     site.cluster.streams["BackupService/Run"] = [failed, BackupProgress(text="volume data: done")]
-    *_, step, result = events_of((await site.post({"action": "cluster/backup"}))[1])
+    *_, step, result = await site.act({"action": "cluster/backup"})
     assert (step["text"], result["error"]) == ("volume data: done", "the disk is full")
 
 
@@ -60,18 +63,29 @@ async def test_a_failed_step_fails_a_backup(site):
         {"Origin": "null"},
         {"Origin": "http://127.0.0.1:1"},
         {"Sec-Fetch-Site": "same-site"},
-        {"Diegod-Token": ""},
-        {"Diegod-Token": "0" * 32},
     ],
 )
-async def test_the_cookie_alone_does_not_authorize_an_action(site, headers):
-    assert (await site.post(CANCEL, **headers))[0] == 403
-    assert not site.cluster.asked("TaskService/Cancel")
+async def test_another_site_cannot_open_a_socket(site, headers):
+    for path in (f"/action?token={site.token}", "/board", "/logs/lrp/web"):
+        assert await rejection(site, path, **headers) == 403
+
+
+@pytest.mark.parametrize("path", ["/action", "/action?token=", f"/action?token={'0' * 32}"])
+async def test_the_cookie_alone_does_not_authorize_an_action(site, path):
+    assert await rejection(site, path) == 403
 
 
 async def test_the_token_alone_does_not_authorize_an_action(site):
     site.browser.cookie_jar.clear()
-    assert (await site.post(CANCEL))[0] == 403
+    assert await rejection(site, f"/action?token={site.token}") == 403
+
+
+async def test_a_plain_request_does_not_run_an_action(site):
+    for method, status in (("GET", 400), ("POST", 405)):
+        url = f"{site.url}/action?token={site.token}"
+        async with site.browser.request(method, url, json=CANCEL) as response:
+            assert response.status == status
+    assert not site.cluster.asked("TaskService/Cancel")
 
 
 @pytest.mark.parametrize(
@@ -108,8 +122,8 @@ async def test_the_token_alone_does_not_authorize_an_action(site):
     ],
 )
 async def test_a_malformed_action_is_rejected_with_its_cause(site, form):
-    status, text = await site.post(form)
-    assert (status, bool(json.loads(text)["error"])) == (400, True)
+    [event] = await site.act(form)
+    assert (event["result"], bool(event["error"])) == ("failed", True)
 
 
 @pytest.mark.parametrize("key", ACTIONS)
@@ -132,7 +146,7 @@ async def test_no_event_has_the_value_of_a_secret(site):
     outdated = [{"name": "shop", "app": "shop", "instances": 1}]
     site.cluster.calls["SecretService/Set"] = SetSecretReply(outdated=outdated)
     values = {"variable": "A", "key": "key", "value": " s3cr3t\n"}
-    _, text = await site.post({"action": "secret/set", "name": "mail", "values": values})
+    text = json.dumps(await site.act({"action": "secret/set", "name": "mail", "values": values}))
     assert ("s3cr3t" in text, "diegod app restart shop" in text) == (False, True)
     assert site.cluster.asked("SecretService/Set")[0].values == {"key": b" s3cr3t\n"}
 
@@ -142,7 +156,7 @@ async def test_a_message_has_the_time_zone_of_the_browser(site):
     add_database(site, "")
     values = RESTORE | {"moment": "2999-01-01T00:00:00Z"}
     form = {"action": "db/restore", "name": "shop-db", "values": values, "utc_offset_minutes": 345}
-    assert "2999-01-01 05:45:00+05:45 is in the future" in (await site.post(form))[1]
+    assert "2999-01-01 05:45:00+05:45 is in the future" in (await site.act(form))[-1]["error"]
 
 
 def test_an_action_that_can_interrupt_a_service_needs_confirmation():

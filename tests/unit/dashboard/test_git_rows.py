@@ -12,7 +12,6 @@ from diegod.v1.git_pb2 import GitConnection
 from diegod.v1.user_pb2 import User
 from diegod.views.git import deployment_view, live_deployment
 from tests.unit.dashboard.site import a_site, add_app, connect_app
-from tests.unit.dashboard.test_actions import events_of
 
 
 @pytest.fixture
@@ -50,8 +49,8 @@ async def test_an_app_can_be_disconnected_while_its_page_loads(site):
 
 
 async def test_a_failed_deployment_fails_the_action(site):
-    _, text = await site.post({"action": "app/deploy", "name": "shop", "domain": "team"})
-    assert events_of(text)[-1]["error"] == "commit aaaaaaa is not deployed: text"
+    events = await site.act({"action": "app/deploy", "name": "shop", "domain": "team"})
+    assert events[-1]["error"] == "commit aaaaaaa is not deployed: text"
     assert site.cluster.asked("GitService/Deploy")[0].domain == "team"
 
 

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 import aiohttp
 import pytest
 
+from diegod.dashboard.server import sockets
 from diegod.dashboard.server.application import PAGE
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import Change
@@ -58,7 +59,7 @@ async def test_a_request_with_a_foreign_host_header_is_rejected(site: Site) -> N
 async def test_each_response_has_restrictive_security_headers(site: Site) -> None:
     answers = [await site.get("/")]
     await site.admitted()
-    answers += [await site.get(path) for path in EVERY_PATH if path != "/board"]
+    answers += [await site.get(path) for path in EVERY_PATH]
     for answer, _ in answers:
         policy = answer.headers["Content-Security-Policy"]
         assert policy.startswith("default-src 'none'; script-src 'self'; ")
@@ -87,7 +88,7 @@ async def test_the_event_stream_sends_the_full_state_and_then_changes(site: Site
     asyncio.get_running_loop().call_later(
         0.2, lambda: site.board.observe(Change(verb=Change.CREATED, task=records.a_task()))
     )
-    first, second = await site.events("/board", 2)
+    first, second = await site.messages("/board", 2)
     assert first["cards"]["cell"]["cell-1"]["zone"] == "z1"
     assert list(second["cards"]) == ["task"]
 
@@ -99,7 +100,7 @@ async def test_the_subscription_is_closed_when_a_browser_disconnects(
     left = asyncio.Event()
     monkeypatch.setattr(site.board, "close", lambda reader: left.set())
     site.board.set_cluster({})
-    await site.events("/board", 1)
+    await site.messages("/board", 1)
     await asyncio.wait_for(left.wait(), 5)
 
 
@@ -121,18 +122,22 @@ async def test_a_detail_view_has_the_same_information_as_the_cli(site: Site) -> 
     assert ["running", "2/3  (1 crashed)"] in sheet["fields"]
     assert sheet["tables"][0]["title"] == "Versions"
     assert "diegod --context prod lrp stop web" in [each["command"] for each in sheet["commands"]]
-    assert sheet["output"] == ""
-    assert json.loads((await site.get("/sheet/lrp/web/0"))[1])["output"] == "i0"
+    assert (await site.get("/sheet/lrp/web/0"))[0].status == 200
     assert (await site.get("/sheet/lrp/web/7"))[0].status == 404
     answer, text = await site.get("/sheet/cell/gone")
     assert (answer.status, json.loads(text)) == (404, {"error": "there is no cell"})
 
 
-async def test_streamed_output_is_not_split_inside_a_character(site: Site) -> None:
+async def test_a_streamed_log_is_not_split_inside_a_character(site: Site) -> None:
     await site.admitted()
-    told = await site.events("/output/task/nightly-report", 3)
-    assert "".join(each.get("text", "") for each in told) == "caf\u00e9 <b>\n"
-    assert told[-1] == {"end": ""}
+    lines, end = await site.messages("/logs/task/nightly-report?q=caf", 2)
+    assert ([text for _, _, text in lines["lines"]], end) == (["caf\u00e9 <b>"], {"end": ""})
+
+
+async def test_an_idle_socket_has_a_heartbeat(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    await site.admitted()
+    monkeypatch.setattr(sockets, "HEARTBEAT_S", 0.01)
+    assert (await site.messages("/board", 2))[-1] == {}
 
 
 async def test_records_are_served_as_json(site: Site) -> None:
