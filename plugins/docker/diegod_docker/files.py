@@ -9,6 +9,7 @@ import io
 import json
 import tarfile
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 from typing import IO
 
@@ -66,11 +67,40 @@ async def copy_directory(engine: DockerEngine, container: str, path: str, to: Pa
 
 
 def _unpack(archive: IO[bytes], to: Path) -> None:
-    """The engine has packed a real directory tree, so no entry is below a link or outside it."""
     archive.seek(0)
     with tarfile.open(fileobj=archive) as files:
-        files.extraction_filter = lambda member, _: member  # retain owners and modes
-        files.extractall(to, numeric_owner=True)  # noqa: S202
+        # Python 3.11.2 has no filters, and the standard ones change owners and modes.
+        members = [*_contained_members(files)]
+        files.extraction_filter = lambda member, _: member
+        files.extractall(to, members, numeric_owner=True)  # noqa: S202
+
+
+def _contained_members(files: tarfile.TarFile) -> Iterator[tarfile.TarInfo]:
+    """Yield the entries. Raise BackendError if one would reach outside the target directory.
+
+    A symbolic link can have any target, because only a container resolves it. No entry is written
+    through such a link, or replaces it.
+    """
+    root = PurePosixPath()
+    seen: dict[PurePosixPath, tarfile.TarInfo] = {}
+    for member in files:
+        path = PurePosixPath(member.name)
+        if path == root:
+            is_inside = member.isdir()
+        else:
+            is_inside = path.parent == root or (path.parent in seen and seen[path.parent].isdir())
+        if member.islnk():
+            source = seen.get(PurePosixPath(member.linkname))
+            is_inside = is_inside and source is not None and not source.isdir()
+            if source is not None and source.issym():  # setting a hard link's owner would follow it
+                member.type, member.linkname = source.type, source.linkname
+        if not is_inside or path.name == ".." or path in seen:
+            raise BackendError(
+                f"Docker's archive has an entry that is repeated or leaves its directory: "
+                f"{member.name!r}"
+            )
+        seen[path] = member
+        yield member
 
 
 async def _resolve_dot_dot(engine: DockerEngine, container: str, path: str) -> str:
