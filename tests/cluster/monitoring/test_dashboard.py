@@ -93,6 +93,29 @@ async def test_the_keyboard_moves_the_focus_between_instance_boxes(tab: Tab) -> 
 
 @ONLY_EXEC
 @pytest.mark.ci
+async def test_a_rollback_names_its_target_and_skips_a_restart(dev: Dev, tab: Tab) -> None:
+    serving = dev.terminal.start("dashboard", "--print-url")
+    try:
+        assert serving.stdout is not None
+        dev.run("lrp", "run", "back", "--min-healthy", "200ms", "--", "sleep", "600").succeeded()
+        dev.run("lrp", "restart", "back").succeeded()
+        rejected = dev.run("lrp", "rollback", "back")
+        assert (rejected.status, "with a different definition" in rejected.err) == (4, True)
+        dev.run("lrp", "update", "back", "--", "sleep", "700").succeeded()
+        dev.run("lrp", "restart", "back").succeeded()
+        await tab.open(serving.stdout.readline().decode().strip() + "#/lrp/back")
+        await tab.click("Roll back to version 2", "main")
+        await tab.shows("dialog", "Version 2 replaces version 4", "700", "→", "600")
+        await tab.click("Roll back to version 2", "dialog")
+        await tab.shows("dialog", "restoring version 2", "back is running", within_s=30)
+        shown = dev.run("lrp", "history", "back", "--diff", "1", "5").succeeded()
+        assert "have the same definition" in shown.out
+    finally:
+        serving.send_signal(signal.SIGINT)
+        dev.run("lrp", "rm", "back", "-y")
+        assert ended(serving).status == 130
+
+
 async def test_the_dashboard_shows_cluster_changes_live(dev: Dev, tab: Tab) -> None:
     serving = dev.terminal.start("dashboard", "--print-url")
     try:

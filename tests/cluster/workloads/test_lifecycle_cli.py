@@ -130,9 +130,11 @@ def test_a_good_version_rolls_out_and_a_failing_one_rolls_back(dev: Dev) -> None
     same = dev.run("lrp", "history", "roll", "--diff", "2", "4").succeeded()
     assert same.out == "versions 2 and 4 have the same definition\n"
 
-    dev.run("lrp", "rollback", "roll", "--to", "1").succeeded()
+    dev.run("lrp", "restart", "roll").succeeded()
+    back = dev.run("lrp", "rollback", "roll").succeeded()
+    assert back.err.startswith("roll: restoring version 1\n  environment_variables.VERSION: ")
     until("its output", lambda: dev.run("logs", "roll/0").succeeded().out == "up 1\n")
-    assert outcomes(dev, "roll")[0] == (5, "STABLE", 1)
+    assert outcomes(dev, "roll")[0] == (6, "STABLE", 1)
     gone(dev, "roll")
     assert dev.run("lrp", "show", "roll").status == 3
 
