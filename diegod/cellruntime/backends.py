@@ -8,6 +8,7 @@ finds it. Does not belong here: what a backend does.
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from diegod.contracts.backend import BackendError, Capabilities, ContainerBackend, NetworkMode
+from diegod.contracts.exec import CopiesDirectories
 from diegod.models.definitions.backend_choice import OPTIONS, mode_option
 from diegod.models.definitions.image_reference import is_image
 from diegod.models.definitions.rows import rootfs_provider
@@ -117,6 +118,7 @@ class Backends:
                 runs_on_host=not can.rootfs,
                 is_unlimited=not can.limits,
                 has_private_locks=not can.shared_file_locks,
+                copies_directories=isinstance(backend, CopiesDirectories),
             )
 
     def fetches(self, handle: str, rootfs: str) -> bool:

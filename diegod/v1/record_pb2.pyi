@@ -2719,6 +2719,7 @@ class CellBackend(_message.Message):
     RUNS_ON_HOST_FIELD_NUMBER: _builtins.int
     IS_UNLIMITED_FIELD_NUMBER: _builtins.int
     HAS_PRIVATE_LOCKS_FIELD_NUMBER: _builtins.int
+    COPIES_DIRECTORIES_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     memory_overhead_mb: _builtins.int
     """A container's memory limit must be higher"""
@@ -2728,6 +2729,8 @@ class CellBackend(_message.Message):
     """It enforces no resource limits"""
     has_private_locks: _builtins.bool
     """A container's file locks do not reach other containers"""
+    copies_directories: _builtins.bool
+    """It can copy an instance's files into a volume that is added"""
     @_builtins.property
     def rootfs_providers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
@@ -2749,10 +2752,11 @@ class CellBackend(_message.Message):
         runs_on_host: _builtins.bool = ...,
         is_unlimited: _builtins.bool = ...,
         has_private_locks: _builtins.bool = ...,
+        copies_directories: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["default_rootfs_providers", b"default_rootfs_providers", "has_private_locks", b"has_private_locks", "is_unlimited", b"is_unlimited", "memory_overhead_mb", b"memory_overhead_mb", "name", b"name", "rootfs_providers", b"rootfs_providers", "runs_on_host", b"runs_on_host", "unsupported_options", b"unsupported_options"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["copies_directories", b"copies_directories", "default_rootfs_providers", b"default_rootfs_providers", "has_private_locks", b"has_private_locks", "is_unlimited", b"is_unlimited", "memory_overhead_mb", b"memory_overhead_mb", "name", b"name", "rootfs_providers", b"rootfs_providers", "runs_on_host", b"runs_on_host", "unsupported_options", b"unsupported_options"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

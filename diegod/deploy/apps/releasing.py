@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from diegod.deploy.apps.added_volumes import retain_running_files
+from diegod.deploy.apps.added_volumes import check_running_files, retain_running_files
 from diegod.deploy.apps.database_moments import take_moments
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.preflight import check_definitions
@@ -60,6 +60,8 @@ class Deployment:
             definitions = await self._definitions(cached, present)
             await check_definitions(app, definitions, present)
             await check_volumes(app, definitions, present)
+            variables = self.release.config.environment_variables
+            await check_running_files(app, definitions, present, variables)
             await check_sizes(app, definitions, present)
             task = release_task(self.release, guid="", like=definitions[0])
             task = task if with_release_command else None
