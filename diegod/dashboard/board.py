@@ -305,6 +305,10 @@ class Board:
         guid = row.process_guid
         return instance_card(row, self._colors.of(guid), self._lrps.get(guid))
 
+    def has_task_failed(self, guid: str) -> bool:
+        card = self._cards.get((TASK, guid))
+        return card is not None and bool(card["failed"])
+
     def _observe_task(self, task: Task, is_gone: bool) -> None:
         guid = task.task_guid
         self._idle_tasks.pop(guid, None)

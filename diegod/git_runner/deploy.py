@@ -23,12 +23,14 @@ from diegod.models.definitions.features import API_SOCKET_PATH
 from diegod.models.deploy_errors import DeployError, as_deploy_error
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
+from diegod.status.failure_cause import failure_cause
 from diegod.v1.app_pb2 import GitCommit
 from diegod.v1.git_pb2 import GitDeployment, GitResult
 from diegod.world import SystemClock
 
 #: A call outlasts the election of a new leader, and a restart of the cell's agent.
 _TIMEOUT_S = 60.0
+_OUTPUT_CHARS_MAX = 100_000
 
 
 class _LoggingCaller(Caller):
@@ -41,7 +43,7 @@ class _LoggingCaller(Caller):
         match event:
             case events.BuildOutput():
                 sys.stdout.write(event.text)
-                self.last_output = (self.last_output + event.text)[-400:]
+                self.last_output = (self.last_output + event.text)[-_OUTPUT_CHARS_MAX:]
             case events.StepStarted():
                 sys.stdout.write(f"-----> {one_line(event.text)}\n")
                 self.last_output = ""
@@ -107,10 +109,13 @@ def _remove_links(caller: Caller, checkout: Checkout) -> None:
 
 def _failure(error: DeployError, output: str) -> GitResult:
     sys.stdout.writelines(f"{one_line(x)}\n" for x in (*error.details, f"error: {error.message}"))
-    lines = [*error.details] or output.strip().splitlines()
-    # The cause is the first problem of a file, and at the end of a log.
-    lines = lines[:1] if error.reason is Reason.INVALID_REQUEST else lines[-2:]
-    excerpt = f" [{' | '.join(lines)}]" if lines else ""
+    if error.reason is Reason.INVALID_REQUEST:
+        causes = [*error.details][:1]  # the first problem of a file
+    else:
+        logged = (each.split(" | ", 1)[-1] for each in error.details)  # without the instance's name
+        causes = [failure_cause(output), failure_cause("\n".join(logged))]
+    # The error of a build or of a crash can already quote its cause.
+    excerpt = "".join(f" [{each}]" for each in causes if each not in error.message)
     return GitResult(
         state=GitDeployment.FAILED,
         failure_reason=one_line(error.message + excerpt),

@@ -85,6 +85,21 @@ def test_an_outdated_lock_file_is_rejected(cluster: PushCluster) -> None:
     assert "run: uv lock" in done.err
 
 
+@pytest.mark.parametrize(
+    ("flags", "cause"),
+    [
+        ((), "satisfies the requirement nosuch==1"),
+        (("--build-env", "PIP_INDEX_URL=http://127.0.0.1:9/simple"), "Connection refused"),
+    ],
+    ids=["missing", "unreachable"],
+)
+def test_a_failed_installation_quotes_its_cause(cluster: PushCluster, flags, cause: str) -> None:
+    cluster.write("uninstalled", {"requirements.txt": "nosuch==1", "Procfile": "web: sleep 60"})
+    failed = cluster.try_push("uninstalled", *flags)
+    [error] = (x for x in failed.err.splitlines() if "the build failed" in x)
+    assert (failed.status, cause in error, "compiler" in error) == (1, True, False), failed.shown
+
+
 def test_pipenv_installs_the_lock_file_and_runs_its_scripts(cluster: PushCluster) -> None:
     add_pypi("pipenv", "pip")
     pipfile = f'[[source]]\nname = "local"\nurl = "{INDEX_URL}/pypi"\nverify_ssl = false\n'

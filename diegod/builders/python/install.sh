@@ -105,11 +105,11 @@ install_with_pipenv() {
 
 installation_failed() {
     case $origin in
-    *.lock) echo "If $origin does not match the declared dependencies or the package index, run: $tool lock" ;;
+    *.lock) echo "note: if $origin does not match the declared dependencies or the package index, run: $tool lock" ;;
     esac
-    [ "$origin" != uv.lock ] || echo "To install uv.lock as it is, pass --build-env UV_FROZEN=1."
+    [ "$origin" != uv.lock ] || echo "note: to install uv.lock as it is, pass --build-env UV_FROZEN=1."
     command -v cc >/dev/null ||
-        echo "If a package needs a compiler, add build-essential to Aptfile or build.packages: the base image has none."
+        echo "note: if a package needs a compiler, add build-essential to Aptfile or build.packages: the base image has none."
     fail "$1" "$tool cannot install the dependencies in $origin"
 }
 

@@ -27,7 +27,7 @@ export function problemOf(app) {
   if (app.git?.fields.problem) return ["cannot deploy", app.git.fields.problem, "settings"];
   if (app.git?.failure) return ["deployment failed", app.git.failure, "deployments"];
   if (app.last?.failure) return ["deployment failed", app.last.failure, "deployments"];
-  return build?.failed && build.created > (app.last?.created ?? 0) ? ["build failed", build.result, "logs"] : null;
+  return build?.failed && build.created > (app.last?.created ?? 0) ? ["build failed", app.build_cause || build.result, "logs"] : null;
 }
 
 export function stateSpans(app) {

@@ -12,7 +12,7 @@ from diegod.deploy.apps import dockerfile
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.preparation import PreparedPush
 from diegod.deploy.apps.sizing import build_with_limit
-from diegod.deploy.apps.tasks import new_task_guid, run_task
+from diegod.deploy.apps.tasks import new_task_guid, read_failure_cause, run_task
 from diegod.deploy.checks.capacity import fit_task
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
@@ -164,7 +164,8 @@ async def _stage(app: LockedApp, definition: TaskDefinition, config: AppConfig) 
                 f". Domain {app.domain} has a quota, so a build gets only what is unreserved, in "
                 "the quota and on the cell. Stop another workload, or let an admin raise the quota"
             )
-        raise DeployError(Reason.FAILED, f"the build {failure_text(task, definition)}{hint}")
+        parts = failure_text(task, definition), await read_failure_cause(app.client, task)
+        raise DeployError(Reason.FAILED, f"the build {': '.join(filter(None, parts))}{hint}")
     return task.built_image
 
 

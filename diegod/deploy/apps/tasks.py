@@ -2,10 +2,13 @@
 
 from codecs import getincrementaldecoder
 
+from diegod.client import Client
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.events import BuildOutput
 from diegod.deploy.waiting.pulls import pulls_reported
 from diegod.deploy.waiting.task_follower import TaskFollower
+from diegod.models.errors import DomainError
+from diegod.status.failure_cause import SEARCHED_LINES, failure_cause
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 from diegod.v1.stream_pb2 import LogChunk
@@ -28,3 +31,13 @@ async def run_task(app: LockedApp, definition: TaskDefinition) -> Task:
     reply = await app.client.tasks.desire(definition, app.cause, app_lock_token=app.lock.token)
     async with pulls_reported(app.caller, app.client, [reply.task.definition.rootfs]):
         return await TaskFollower(app.caller, app.client, reply.task.task_guid, write).follow()
+
+
+async def read_failure_cause(client: Client, task: Task) -> str:
+    """Return the line with the cause from a failed task's log, or "" if that has none."""
+    if task.failure != Task.PROGRAM:
+        return ""
+    try:
+        return failure_cause(await client.logs(task, tail_lines=SEARCHED_LINES).text())
+    except DomainError:  # the failure is still reported, with its exit status
+        return ""
