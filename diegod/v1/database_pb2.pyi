@@ -865,6 +865,8 @@ class Database(_message.Message):
     REVISION_FIELD_NUMBER: _builtins.int
     LAST_OPERATION_FIELD_NUMBER: _builtins.int
     MOVING_TO_FIELD_NUMBER: _builtins.int
+    RESTORED_FROM_FIELD_NUMBER: _builtins.int
+    RESTORED_AT_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     engine: _builtins.str
@@ -887,6 +889,8 @@ class Database(_message.Message):
     """It changes with each operation, and with each change of the options"""
     moving_to: _builtins.str
     """The database that gets its bindings, until their move has succeeded"""
+    restored_from: _builtins.str
+    """If a restore has created it: the source"""
     @_builtins.property
     def settings(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """The settings of `db update --set`. A removed database retains them"""
@@ -919,6 +923,10 @@ class Database(_message.Message):
     def last_operation(self) -> Global___DatabaseOperation:
         """The last one that has succeeded or failed"""
 
+    @_builtins.property
+    def restored_at(self) -> _timestamp_pb2.Timestamp:
+        """With `restored_from`: it got the transactions that were committed until then"""
+
     def __init__(
         self,
         *,
@@ -942,10 +950,12 @@ class Database(_message.Message):
         revision: _builtins.int = ...,
         last_operation: Global___DatabaseOperation | None = ...,
         moving_to: _builtins.str = ...,
+        restored_from: _builtins.str = ...,
+        restored_at: _timestamp_pb2.Timestamp | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "image", b"image", "last_operation", b"last_operation", "operation", b"operation", "primary", b"primary"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "image", b"image", "last_operation", b"last_operation", "operation", b"operation", "primary", b"primary", "restored_at", b"restored_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "data_format", b"data_format", "domain", b"domain", "engine", b"engine", "extensions", b"extensions", "failovers", b"failovers", "has_server", b"has_server", "image", b"image", "is_preview", b"is_preview", "last_operation", b"last_operation", "memory_mb", b"memory_mb", "moving_to", b"moving_to", "name", b"name", "operation", b"operation", "primary", b"primary", "replicas", b"replicas", "revision", b"revision", "settings", b"settings", "size_mb", b"size_mb", "tools_version", b"tools_version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "data_format", b"data_format", "domain", b"domain", "engine", b"engine", "extensions", b"extensions", "failovers", b"failovers", "has_server", b"has_server", "image", b"image", "is_preview", b"is_preview", "last_operation", b"last_operation", "memory_mb", b"memory_mb", "moving_to", b"moving_to", "name", b"name", "operation", b"operation", "primary", b"primary", "replicas", b"replicas", "restored_at", b"restored_at", "restored_from", b"restored_from", "revision", b"revision", "settings", b"settings", "size_mb", b"size_mb", "tools_version", b"tools_version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

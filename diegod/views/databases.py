@@ -74,6 +74,8 @@ def database_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
     yield from operation_fields(row, now)
     for each in row.alarms:
         yield "alarm", f"{each.what}. {fix_text(each.fix, each.command, '')}"
+    moment = f", as of {_moment(row.restored_at)}" if row.restored_at else ""
+    yield "restored from", row.restored_from + moment
     yield "apps", ", ".join(row.apps) or "none"
     yield "other workloads", ", ".join(row.workloads)
     yield "read-only", ", ".join(row.read_only)

@@ -198,6 +198,8 @@ class DatabaseSummary:
     last_operation: OperationSummary | None = None  # the last one that has succeeded or failed
     gets_local_backups: bool = False
     local_backups: tuple[LocalBackupRange, ...] = ()  # after a move, also those of the former cell
+    restored_from: str = ""  # if a restore has created it: the source
+    restored_at: datetime | None = None  # the moment whose data it got from that source
 
     def form(self) -> dict[str, Any]:
         """Return the output of `db show -o json`: every field, with times in RFC 3339."""
@@ -268,6 +270,8 @@ def summary_of(
         revision=record.revision,
         current_operation=_operation(record.operation, _cancel_command(record)),
         last_operation=_operation(record.last_operation),
+        restored_from=record.restored_from,
+        restored_at=_time(record.restored_at),
         gets_local_backups=status.gets_local_backups,
         local_backups=tuple(_local_range(x, status) for x in status.volume.local_backups),
     )

@@ -243,7 +243,8 @@ def test_the_json_form_is_stable():
         "operation operation_command settings extensions unrecorded_settings connections "
         "connections_max transaction_id_age multixact_age sessions workloads read_only failovers "
         "engine_title has_archive missing_plugin unenforced_policy_tables revision "
-        "current_operation last_operation gets_local_backups local_backups"
+        "current_operation last_operation gets_local_backups local_backups "
+        "restored_from restored_at"
     )
     assert form["restorable"] == [{"start": "2027-01-14T08:00:00Z", "end": "2027-01-15T07:59:40Z"}]
     assert list(form["alarms"][0]) == ["kind", "what", "fix", "command"]

@@ -154,6 +154,9 @@ def _record_end(record: Database, stored: StoredDatabaseOperation) -> None:
     record.last_operation.CopyFrom(record.operation)
     record.ClearField("operation")
     has_succeeded = operation.state == _Operation.SUCCEEDED
+    if has_succeeded and operation.kind == _Operation.RESTORE:
+        record.restored_from = operation.source
+        record.restored_at.CopyFrom(operation.restored_at)
     if has_succeeded and operation.kind in REMOVALS:
         record.moving_to = ""
         return
