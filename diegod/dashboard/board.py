@@ -19,6 +19,7 @@ from diegod.dashboard.cards import (
     lrp_card,
     schedule_card,
     task_card,
+    task_outcome,
 )
 from diegod.dashboard.volume_rows import backed_up_volume
 from diegod.models.lifecycle.canaries import canary_revision
@@ -39,8 +40,10 @@ LOAD = "load"
 INSTANCES_MAX = 5_000
 #: These kinds are polled. A watch reports all others.
 _ASKED_FOR = (SCHEDULE, CLUSTER)
-#: The page shows only this many of the latest tasks that are not on a cell.
+#: The page shows this many of the latest tasks that are not on a cell, and as many failed ones.
 TASKS_MAX = 300
+#: The number of all tasks by their outcome.
+_TASK_COUNTS = (CLUSTER, "tasks")
 _ON_CELLS = (Task.RUNNING, Task.RESOLVING)
 
 
@@ -117,6 +120,9 @@ class Board:
         self.failing_sites: Mapping[str, FailingSite] = {}  # by process guid
         self.is_large = False
         self._idle_tasks: dict[str, None] = {}  # the latest last
+        self._failed_tasks: dict[str, None] = {}  # apart, so that other tasks do not displace them
+        self._outcomes: dict[str, str] = {}  # of all tasks, by guid
+        self._task_counts = Counter[str]()
         self._backups: dict[str, Task] = {}  # also those that are too old to have a card
         self._readers: set[BoardReader] = set()
         self._has_readers = asyncio.Event()
@@ -127,7 +133,7 @@ class Board:
         self._unseen = {name for name in self._cards if name[0] not in _ASKED_FOR}
         self._unseen |= {(LRP, guid) for guid in self._lrps}
         self._unseen |= {(INSTANCE, guid) for guid in self._by_guid}
-        self._unseen |= {(TASK, guid) for guid in self._backups}
+        self._unseen |= {(TASK, guid) for guid in self._outcomes}
 
     def complete(self) -> None:
         gone, self._unseen = self._unseen, set()
@@ -139,8 +145,8 @@ class Board:
                 self._observe_instance(self._by_guid[key], is_gone=True)
                 continue
             if kind == TASK:
-                self._idle_tasks.pop(key, None)
-                self._backups.pop(key, None)
+                self._observe_task(Task(task_guid=key), is_gone=True)
+                continue
             self._put((kind, key), None)
 
     def observe(self, change: Change) -> None:
@@ -310,18 +316,25 @@ class Board:
         return card is not None and bool(card["failed"])
 
     def _observe_task(self, task: Task, is_gone: bool) -> None:
-        guid = task.task_guid
-        self._idle_tasks.pop(guid, None)
-        self._backups.pop(guid, None)
+        guid, outcome = task.task_guid, task_outcome(task)
+        for index in (self._idle_tasks, self._failed_tasks, self._backups):
+            index.pop(guid, None)
+        if guid in self._outcomes:
+            self._task_counts[self._outcomes.pop(guid)] -= 1
+        if not is_gone:
+            self._outcomes[guid] = outcome
+            self._task_counts[outcome] += 1
         if not is_gone and backed_up_volume(task):
             self._backups[guid] = task
         if not is_gone and task.state not in _ON_CELLS:
-            self._idle_tasks[guid] = None
-            if len(self._idle_tasks) > TASKS_MAX:
-                oldest = next(iter(self._idle_tasks))
-                del self._idle_tasks[oldest]
+            latest = self._failed_tasks if outcome == "failed" else self._idle_tasks
+            latest[guid] = None
+            if len(latest) > TASKS_MAX:
+                oldest = next(iter(latest))
+                del latest[oldest]
                 self._put((TASK, oldest), None)
         self._put((TASK, guid), None if is_gone else task_card(task))
+        self._put(_TASK_COUNTS, dict(+self._task_counts) or None)
 
     def _put(self, name: Name, card: Card | None) -> None:
         self._unseen.discard(name)

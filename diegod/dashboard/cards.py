@@ -43,6 +43,7 @@ def cell_card(cell: Cell) -> Card:
         "zone": cell.zone,
         "state": Cell.State.Name(cell.state),
         "note": cell_note(cell),
+        "note_if_empty": cell_note(cell, is_empty=True),
         "why": cell.unhealthy_reason,
         "memory_mb": cell.capacity.memory_mb,
         "containers": cell.capacity.containers,
@@ -140,18 +141,29 @@ def _canaries(row: DesiredLrp, instances: Collection[ActualLrp]) -> Card | None:
     return {"count": count, "share": round(share)} if count and share is not None else None
 
 
+def task_outcome(task: Task) -> str:
+    """Return pending, running, succeeded, cancelled or failed."""
+    if task.state not in (Task.COMPLETED, Task.RESOLVING):
+        return Task.State.Name(task.state).lower()
+    if task.failure == Task.CANCELLED:
+        return "cancelled"
+    return "failed" if task.failed else "succeeded"
+
+
 def task_card(task: Task) -> Card:
+    outcome = task_outcome(task)
     return {
         "name": task.task_guid,
         "label": _label(task),
         "domain": task.domain,
         "state": Task.State.Name(task.state),
-        "failed": task.failed,
+        "outcome": outcome,
+        "failed": outcome == "failed",
         "cell": task.cell_id or task.placed_cell_id,
         "memory_mb": task.needs.resources.memory_mb,
         "created": seconds(task.created_at),
         "ended": seconds(task.completed_at),
-        "result": task_result(task),
+        "result": task.failure_reason if outcome == "cancelled" else task_result(task),
         "schedule": task.schedule_name,
         "is_dispatched": bool(task.schedule_name) and not task.HasField("slot"),
     }

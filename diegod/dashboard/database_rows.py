@@ -39,6 +39,8 @@ def database_row(
             "activity": operation_activity(summary),
             "fields": [*operation_fields(summary, now)],
         },
+        "restored_from": summary.restored_from,
+        "restored_at": summary.restored_at and summary.restored_at.timestamp(),
         "revision": str(summary.revision or ""),
         "size": amount(summary.data_bytes),
         "restorable": texts.restorable_text(summary, now),

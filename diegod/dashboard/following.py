@@ -166,4 +166,4 @@ class ClusterFollower:
 
 
 def _summary(reply: GetStatusReply) -> dict[str, object]:
-    return {"silence": "", "leader": reply.bbs.leader_id, "tasks": dict(reply.tasks)}
+    return {"silence": "", "leader": reply.bbs.leader_id}

@@ -4,6 +4,7 @@ A page requests its data while it is visible, so the cluster is not queried for 
 user who is restricted to domains gets only the records of those domains.
 """
 
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -28,6 +29,7 @@ from diegod.deploy.lookup.replica_cells import read_presence
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.engines.registry import installed_engines
 from diegod.models.errors import DomainError, Reason
+from diegod.specs.databases.credentials import binding_of
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Task, TaskSchedule
 from diegod.v1.user_pb2 import User
@@ -93,20 +95,26 @@ class PageViews:
         listed = await list_databases(self._client, domain, with_reports=True)
         found = [x for x in listed if has_domain(user, x.domain) and ref in ("", database_key(x))]
         apps = await self._app_reader.read(user) if found else []
+        users: defaultdict[str, defaultdict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
+        for shown in apps:
+            for name in shown.databases:
+                users[shown.app.domain][name].add(shown.app.name)
         if ref:
             summaries = await summarize(self._client, found)
+            secrets = await self._client.secrets.list(domain=domain)
+            for binding in (binding_of(each.name) for each in secrets):
+                if binding.prefix:  # any other belongs to an app, which can have been removed
+                    users[domain][binding.database].add(binding.name)
         else:  # without requests for each database
-            bound: dict[tuple[str, str], list[str]] = {}
-            for shown in apps:
-                for name in shown.databases:
-                    bound.setdefault((shown.app.domain, name), []).append(shown.app.name)
             summary_with = await summarizer(self._client, found)
-            summaries = [summary_with(x, bound.get((x.domain, x.name), ())) for x in found]
+            summaries = [summary_with(x, users[x.domain][x.name]) for x in found]
         rows, names = [], [each.app.name for each in apps if each.app.domain == domain]
         for database, summary in zip(found, summaries, strict=True):
             row = database_row(database, summary, self._clock.wall(), self._context)
             backups, now = self._board.backups, self._clock.wall()
-            offered = database_offers.of_database(database, summary, listed, names, backups, now)
+            offered = database_offers.of_database(
+                database, summary, listed, names, users[domain], backups, now
+            )
             suggested = self._commands(commands.of_database(summary))
             actions = self._offered(user, offered if ref else ())
             rows.append(row | {"commands": suggested, "actions": actions})

@@ -7,7 +7,7 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from diegod.dashboard.cards import schedule_card
+from diegod.dashboard.cards import schedule_card, task_outcome
 from diegod.models.definitions.volume_locations import LOCAL
 from diegod.models.timestamps import seconds
 from diegod.specs.volume_backups import folder_of
@@ -59,7 +59,27 @@ def volume_row(
         "schedules": [schedule_card(each, now) for each in schedules],
         "backups": runs[:_BACKUPS_LISTED],
         "local_backups": [_local_backups(each) for each in volume.local_backups],
+        "offsite_backups": [
+            _offsite_backup(each, status)
+            for each in volume.folders
+            if status.has_offsite_repository
+        ],
         **_latest(runs),
+    }
+
+
+def _offsite_backup(folder: VolumeFolder, status: VolumeStatus) -> _Row:
+    backup, doubt = folder.backup, ""
+    if backup.inconsistency:
+        doubt = f"It is not crash-consistent: {backup.inconsistency}"
+    elif backup.snapshot_id and folder.index not in status.backed_up_indexes:
+        doubt = "It is damaged, in a former repository, or on the BBS leader's disk"
+    return {
+        "index": folder.index,
+        "taken": seconds(backup.taken_at),
+        "doubt": doubt,
+        "attempted": seconds(backup.attempted_at),
+        "problem": backup.problem,
     }
 
 
@@ -80,7 +100,9 @@ def _latest(runs: Sequence[_Row]) -> _Row:
     A successful backup of one directory must not hide the failed backup of another.
     """
     finished = [each for each in runs if each["ended"]]
-    last_by_index = {each["index"]: each for each in reversed(finished)}
+    last_by_index = {
+        each["index"]: each for each in reversed(finished) if each["state"] != "cancelled"
+    }
     return {
         "last_success": next((each for each in finished if each["state"] == "succeeded"), None),
         "failure": next((e for e in last_by_index.values() if e["state"] == "failed"), None),
@@ -102,13 +124,10 @@ def _directory(folder: VolumeFolder, status: VolumeStatus) -> _Row:
 
 
 def _backup(task: Task) -> _Row:
-    state = Task.State.Name(task.state).lower()
-    if task.state in (Task.COMPLETED, Task.RESOLVING):
-        state = "failed" if task.failed else "succeeded"
     return {
         "task": task.task_guid,
         "index": task.needs.volumes[0].index,
-        "state": state,
+        "state": task_outcome(task),
         "created": seconds(task.created_at),
         "ended": seconds(task.completed_at),
         "reason": task_result(task) if task.state == Task.PENDING else task.failure_reason,

@@ -189,7 +189,7 @@ def _cell(
     if len(head) + len(bar) + _WIDTH_MIN > width:
         bar = ""  # a narrow terminal shows only the essentials
     boxes = _boxes(rows, tasks)
-    note = cell_note(cell)
+    note = cell_note(cell, is_empty=not boxes)
     room = max(width - len(head) - len(bar), 1)
     style = DIM if cell.state == Cell.MISSING else PLAIN
     margin = Span(" " * (len(head) + len(bar)))
@@ -207,11 +207,11 @@ def _boxes(rows: Sequence[ActualLrp], tasks: Sequence[Task]) -> list[Span]:
     return [*boxes, *(Span(_TASK, DIM) for _ in tasks)]
 
 
-def cell_note(cell: Cell) -> str:
+def cell_note(cell: Cell, *, is_empty: bool = False) -> str:
     if cell.state == Cell.MISSING:
         return "MISSING"
     if cell.HasField("drain"):
-        return "draining"
+        return "drained" if is_empty else "draining"
     if cell.cordoned:
         return "cordoned"
     return "unhealthy" if cell.unhealthy_reason else ""

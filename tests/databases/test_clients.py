@@ -7,10 +7,10 @@ import pytest
 
 from tests.cluster.browser import chromium
 from tests.cluster.clients.examples import run_example
+from tests.cluster.dashboard import WAIT_S, act
 from tests.cluster.waiting import until
 from tests.databases.records import operation_of
 from tests.databases.recovery import insert, rows
-from tests.push.test_teammate import WAIT_S, act
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 

@@ -12,6 +12,7 @@ import pytest
 
 from diegod.v1.database_pb2 import DatabaseOperation
 from tests.cluster.browser import chromium
+from tests.cluster.dashboard import WAIT_S, act, submit
 from tests.cluster.waiting import until
 from tests.databases.databases import Databases
 from tests.databases.records import await_success, operation_of
@@ -20,7 +21,6 @@ from tests.push.packages import add_pypi
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1200)]
 
-WAIT_S = 300
 TIME_ZONE = "Asia/Kathmandu"
 HOST = f"notes.{ZONE}"
 KEY = "-----BEGIN KEY-----\nit's <b>hush</b>\n-----END KEY-----"
@@ -86,22 +86,6 @@ def test_signing_out_stops_only_the_watching(cluster, team):
         assert db.sql("kept", "select 1") == "1"
     finally:
         db.remove_all()
-
-
-async def submit(tab, button, *texts, **values):
-    """Fill in the open dialog, run its action, and return its text."""
-    for name, value in values.items():
-        await tab.type(f"dialog [name={name}]", value)
-    await tab.click(button, "dialog")
-    await tab.until("/^(Done|Failed)/.test(document.querySelector('.result').innerText)", WAIT_S)
-    return await tab.shows("dialog", *texts or ["Done."])
-
-
-async def act(tab, button, *texts, **values):
-    await tab.click(button, "main")
-    shown = await submit(tab, button, *texts, **values)
-    await tab.click("Close")
-    return shown
 
 
 async def create_app(tab, app, commit):

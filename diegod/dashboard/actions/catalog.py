@@ -6,7 +6,13 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from diegod.dashboard.actions.databases import DATABASE_ACTIONS
-from diegod.dashboard.actions.declaration import ActionCall, ActionInput, DashboardAction, Effect
+from diegod.dashboard.actions.declaration import (
+    ActionCall,
+    ActionInput,
+    DashboardAction,
+    Effect,
+    list_items,
+)
 from diegod.dashboard.actions.settings import SETTING_ACTIONS, VARIABLE_INPUTS
 from diegod.deploy import lrp_control
 from diegod.deploy.apps.changes import roll_back, scale_app
@@ -24,6 +30,7 @@ from diegod.deploy.waiting.lrps import wait_until_up
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.dependencies import latest_instances
+from diegod.models.schedules.overlap import overlap_obstacle
 from diegod.status.workload_texts import instances_text, task_result
 from diegod.v1.backup_pb2 import BackupProgress
 from diegod.v1.cell_pb2 import ControlCellRequest
@@ -128,8 +135,16 @@ async def _dispatch(call: ActionCall) -> None:
 
     A schedule with steps creates a task for each, and the reply has only the last one.
     """
-    steps = [each.task_guid for each in (await call.client.schedules.get(call.name)).steps] or [""]
-    last = (await call.client.schedules.dispatch(call.name, cause="diegod task dispatch")).task
+    client, schedule = call.client, await call.client.schedules.get(call.name)
+    active = await client.tasks.list_active(domain=schedule.domain)
+    if why := overlap_obstacle(schedule, [x for x in active if x.schedule_name == schedule.name]):
+        fix = "Wait for the end of a run, or cancel its tasks"
+        raise DeployError(Reason.RESOURCE_CONFLICT, f"{call.name} was not started: {why}. {fix}")
+    items = (each.partition("=") for each in list_items(call.values.get("parameters", "")))
+    parameters = {name: value for name, _, value in items}
+    steps = [each.task_guid for each in schedule.steps] or [""]
+    reply = await client.schedules.dispatch(call.name, parameters, cause="diegod task dispatch")
+    last = reply.task
     call.caller.note(f"task {last.task_guid} was created")
     prefix, failures = last.task_guid.removesuffix(steps[-1]), []
     for step in steps:
@@ -177,16 +192,18 @@ async def _back_up(call: ActionCall) -> None:
 
 async def _drain(call: ActionCall) -> None:
     verb, deadline_ms = ControlCellRequest.DRAIN, DRAIN_DEADLINE_S * 1000
-    await call.client.cells.control(
-        call.name, verb, deadline_ms=deadline_ms, cause="diegod cell drain"
-    )
+    if not (await call.client.cells.get(call.name)).cell.HasField("drain"):  # retain its deadline
+        await call.client.cells.control(
+            call.name, verb, deadline_ms=deadline_ms, cause="diegod cell drain"
+        )
     await wait_until_empty(call.caller, call.client, call.name)
 
 
 async def _uncordon(call: ActionCall) -> None:
     verb = ControlCellRequest.UNCORDON
-    await call.client.cells.control(call.name, verb, cause="diegod cell uncordon")
-    call.caller.note(f"{call.name} accepts new workloads again")
+    reply = await call.client.cells.control(call.name, verb, cause="diegod cell uncordon")
+    what = "was not cordoned" if reply.unchanged else "accepts new workloads again"
+    call.caller.note(f"{call.name} {what}")
 
 
 _FILES = "Files that are not in a volume are deleted."
@@ -256,6 +273,11 @@ ACTIONS: Mapping[str, DashboardAction] = {
     "project/stop": DashboardAction("Stop", "compose stop -p {name}", _stop_project, _STOP),
     "project/start": DashboardAction("Start", "compose start -p {name}", _start_project),
     "schedule/run": DashboardAction("Run now", "task dispatch {name} --wait", _dispatch),
+    "schedule/dispatch": DashboardAction(
+        "Run now", "task dispatch {name} --parameter={parameters} --wait", _dispatch,
+        "The task gets each parameter as a variable.",
+        {"parameters": ActionInput("Parameters", "list", is_optional=True)},
+    ),
     "schedule/backup": DashboardAction("Back up now", "task dispatch {name} --wait", _dispatch),
     "cluster/backup": DashboardAction(
         "Back up the cluster now", "backup now", _back_up, role=User.ADMIN

@@ -35,10 +35,14 @@ def of_database(
     summary: DatabaseSummary,
     others: Collection[StoredDatabase],
     apps: Iterable[str],
+    users: Mapping[str, Collection[str]],
     backups: Iterable[Task],
     now: float,
 ) -> Iterator[ActionRequest]:
-    """`others` and `apps` are those of its domain. `backups` has the tasks of all volumes."""
+    """`others` and `apps` are those of its domain. `backups` has the tasks of all volumes.
+
+    `users` has the bound apps and other workloads of each of those databases.
+    """
     operation = database.record.operation
     if summary.missing_plugin:
         return
@@ -61,7 +65,11 @@ def of_database(
         yield recovery
     if summary.state is not DatabaseState.INCOMPLETE:
         yield from _changes(database, summary, others, apps)
-    if not (summary.apps or summary.workloads):
+    if summary.state is DatabaseState.RUNNING:
+        yield from _switches(database, others, users)
+    if bound := {each: each for each in (*summary.apps, *summary.workloads)}:
+        yield ActionRequest("db/unbind", database.name, database.domain, choices={"app": bound})
+    else:
         if database.lrp and operation.kind != _Operation.REMOVE:
             yield _at_revision("db/remove", database)
         if operation.kind != _Operation.DELETE:
@@ -120,13 +128,25 @@ def _changes(
     elif unbound := {each: each for each in apps if each not in summary.apps}:
         yield ActionRequest("db/bind", name, domain, choices={"app": unbound})
     yield from _restores(summary, others)
-    alike = [x.name for x in others if x.record.engine == database.record.engine and x.name != name]
-    if alike and summary.state is DatabaseState.RUNNING:
-        yield ActionRequest("db/switch", name, domain, choices={"old": {x: x for x in alike}})
     if database.lrp:
         yield ActionRequest("db/update", name, domain)
     if summary.state is DatabaseState.RUNNING:
         yield ActionRequest("db/rotate", name, domain)
+
+
+def _switches(
+    database: StoredDatabase, others: Iterable[StoredDatabase], users: Mapping[str, Collection[str]]
+) -> Iterator[ActionRequest]:
+    """Even a single database is not preselected, because it can be unrelated to this one."""
+    in_use = {
+        x.name: f"{x.name}, used by {', '.join(sorted(users[x.name]))}"
+        for x in others
+        if x.record.engine == database.record.engine and x.name != database.name
+        if users.get(x.name)
+    }
+    if in_use:
+        choices = {"old": {"": "Choose…", **in_use}}
+        yield ActionRequest("db/switch", database.name, database.domain, choices=choices)
 
 
 def _restores(

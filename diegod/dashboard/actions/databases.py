@@ -12,6 +12,7 @@ from diegod.dashboard.actions.declaration import (
 from diegod.deploy.apps.database_bindings import BindOptions
 from diegod.deploy.bindings.moving import move_bindings
 from diegod.deploy.bindings.targets import bind_database, unbind_database
+from diegod.deploy.databases.bound_apps import bound_names
 from diegod.deploy.databases.operations import (
     DatabaseOptions,
     create_database,
@@ -21,11 +22,24 @@ from diegod.deploy.databases.operations import (
     rotate_passwords,
     update_database,
 )
+from diegod.deploy.databases.records import find_database
 from diegod.deploy.databases.recovery import recover_database
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 
 REPLACEMENT = "--replacement"
+
+
+async def _create_new(call: ActionCall) -> None:
+    """`db create` also accepts an existing database, and starts a removed one with its data."""
+    name = call.values["database"]
+    for each in await call.client.databases.list(domain=call.client.domain):
+        if each.name == name:
+            is_removed = not (each.has_server or each.operation.kind)
+            what = "was removed, but its data remains" if is_removed else "already exists"
+            why = f"database {name} {what}. Choose another name, or open that database"
+            raise DeployError(Reason.RESOURCE_CONFLICT, why)
+    await _create(call)
 
 
 async def _create(call: ActionCall) -> None:
@@ -79,6 +93,11 @@ async def _bind(call: ActionCall) -> None:
     await bind_database(call.caller, call.client, database, app, options)
 
 
+async def _unbind(call: ActionCall) -> None:
+    database, app = call.values.get("database", call.name), call.values.get("app", call.name)
+    await unbind_database(call.caller, call.client, database, app)
+
+
 async def _restore(call: ActionCall) -> None:
     caller, new, text = call.caller, call.values["database"], call.values["moment"]
     moment = datetime.fromisoformat(text) if text else None
@@ -93,7 +112,10 @@ async def _restore(call: ActionCall) -> None:
         is_replacement=is_replacement,
     )
     caller.note(f"database {new} has the data of {call.name} as of {moment_text(caller, restored)}")
-    caller.note(f"The apps still use {call.name}. To switch them, open {new}")
+    if users := await bound_names(call.client, await find_database(call.client, call.name)):
+        caller.note(f"{call.name} is still used by {', '.join(users)}. To switch, open {new}")
+    else:
+        caller.note(f"Nothing uses {call.name}. To bind an app or switch one to {new}, open {new}")
 
 
 async def _switch(call: ActionCall) -> None:
@@ -103,6 +125,7 @@ async def _switch(call: ActionCall) -> None:
 
 
 _BIND = "The app gets its own role. Its release command runs, and its instances are replaced."
+_UNBIND = "The workload is restarted without the database's variables. The data remains."
 _BIND_FLAGS = "--as={variable} {replace}"
 _BIND_INPUTS = {
     "variable": ActionInput(
@@ -148,7 +171,7 @@ _PAGE = "database/{domain}/{database}"
 
 DATABASE_ACTIONS = {
     "db/create": DashboardAction(
-        "New database", "db create {database} --engine {engine} --memory={memory}", _create,
+        "New database", "db create {database} --engine {engine} --memory={memory}", _create_new,
         "The first database of an engine takes a few minutes: the cluster builds its image.",
         {
             "database": ActionInput("Name", hint="Such as shop-db."),
@@ -201,10 +224,11 @@ DATABASE_ACTIONS = {
         {"app": ActionInput("App", "choice"), **_BIND_INPUTS},
     ),
     "app/unbind": DashboardAction(
-        "Unbind {database}", "db unbind {database} {name}",
-        lambda call: unbind_database(call.caller, call.client, call.values["database"], call.name),
-        "The app is restarted without the database's variables. The data remains.",
-        given=("database",),
+        "Unbind {database}", "db unbind {database} {name}", _unbind, _UNBIND, given=("database",)
+    ),
+    "db/unbind": DashboardAction(
+        "Unbind", "db unbind {name} {app}", _unbind, _UNBIND,
+        {"app": ActionInput("App or other workload", "choice")},
     ),
     "db/restore": DashboardAction(
         "Restore", _RESTORE, _restore,

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from diegod.dashboard.actions.declaration import ActionInput
 from diegod.dashboard.actions.requests import ActionRequest
 from diegod.dashboard.apps import ShownApp
 from diegod.deploy.lrp_control import rollback_changes
@@ -95,7 +96,14 @@ def of_task(task: Task) -> Iterator[ActionRequest]:
 
 
 def of_schedule(schedule: TaskSchedule) -> Iterator[ActionRequest]:
-    yield ActionRequest("schedule/run", schedule.name, schedule.domain)
+    fields = [
+        ActionInput(x.name)
+        if x.required
+        else ActionInput(x.name, hint=f"Default: {x.default_value or 'empty'}", is_optional=True)
+        for x in schedule.parameters
+    ]
+    key = "schedule/dispatch" if fields else "schedule/run"
+    yield ActionRequest(key, schedule.name, schedule.domain, items={"parameters": fields})
 
 
 def of_backups(schedules: Sequence[TaskSchedule], *, has_offsite: bool) -> Iterator[ActionRequest]:

@@ -7,7 +7,7 @@ from datetime import UTC, tzinfo
 from typing import Any
 
 from diegod.dashboard.actions.catalog import ACTIONS
-from diegod.dashboard.actions.declaration import DashboardAction, list_items
+from diegod.dashboard.actions.declaration import ActionInput, DashboardAction, list_items
 from diegod.dashboard.commands import command_line, in_domain
 from diegod.dashboard.rights import has_domain
 from diegod.v1.user_pb2 import User
@@ -21,6 +21,8 @@ class ActionRequest:
     #: In an offer, the value of an input is its initial one.
     values: Mapping[str, str] = field(default_factory=dict, repr=False)
     choices: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # by input
+    #: In an offer, by `list` input: a field for each item. The page sends it as LABEL=VALUE.
+    items: Mapping[str, Sequence[ActionInput]] = field(default_factory=dict)
     time_zone: tzinfo = UTC  # the browser's
     effects: Sequence[str] = ()  # in an offer: sentences that the confirmation adds to the warning
     title: str = ""  # in an offer: it replaces that of the action
@@ -84,7 +86,9 @@ class OfferFilter:
             "warning": offer.text(action.warning) + "".join(f" {each}." for each in offer.effects),
             "command": without_inputs.command(self.own_domain, self.context),
             "inputs": [
-                asdict(each) | {"name": k, "choices": [*offer.choices.get(k, each.choices).items()]}
+                asdict(each)
+                | {"name": k, "choices": [*offer.choices.get(k, each.choices).items()]}
+                | {"items": [*map(asdict, offer.items.get(k, ()))]}
                 for k, each in action.inputs.items()
             ],
         }

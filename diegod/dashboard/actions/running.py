@@ -9,6 +9,7 @@ import structlog
 
 from diegod.client import Client
 from diegod.dashboard.actions.catalog import ACTIONS
+from diegod.dashboard.actions.changes import has_effect
 from diegod.dashboard.actions.declaration import ActionCall, ActionInput
 from diegod.dashboard.actions.requests import ActionRequest
 from diegod.dashboard.page_caller import PageCaller
@@ -106,11 +107,13 @@ class RunningActions:
         caller = PageCaller(
             client, self._clock, lambda text: progress.put_nowait({"text": text}), request.time_zone
         )
-        result: Mapping[str, Any] = {"result": "failed", "error": "the action was interrupted"}
+        result: dict[str, Any] = {"result": "failed", "error": "the action was interrupted"}
         try:
-            await request.action.effect(ActionCall(caller, client, request.name, request.values))
+            call = ActionCall(caller, client, request.name, request.values)
+            is_done = await has_effect(request.key, request.action.effect, call)
             opens = request.text(request.action.opens)
-            result = {"result": "done", **({"opens": opens} if opens else {})}
+            result = {"result": "done" if is_done else "unchanged"}
+            result |= {"opens": opens} if opens else {}
         except DomainError as error:
             failure = as_deploy_error(error)
             result = {"result": "failed", "error": failure.message, "details": failure.details}

@@ -4,6 +4,7 @@ import { domainField, field } from "./inputs.js";
 import { runAction } from "./server.js";
 
 const LOST = "The connection was lost. The action may have continued: check the page before you repeat it.";
+const RESULTS = { done: ["Done.", "good"], unchanged: ["Nothing was changed.", "odd"] };
 
 // `titleOf` shortens the title, for a button in a table. An offer's `prepare` returns it with further values.
 export function fillActions(parent, offers = [], titleOf = (offer) => offer.title) {
@@ -65,7 +66,7 @@ export function openDialog(offer, onDone = null) {
     if (!event.result) return;
     isRunning = false;
     if (event.result === "unknown") return show(LOST, "odd");
-    show(event.error ? `Failed: ${event.error}` : "Done.", event.error ? "failed" : "good");
+    show(...(event.error ? [`Failed: ${event.error}`, "failed"] : RESULTS[event.result]));
     document.dispatchEvent(new Event("actiondone"));
     if (event.error) question.hidden = confirm.hidden = !fields.length; // the user can correct the values
     else finish(event.opens);

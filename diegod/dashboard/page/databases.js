@@ -1,7 +1,7 @@
 // The list of databases, and the page of a database with its alarms, its actions and what could be restored.
 import { actionBar } from "./actions.js";
 import { make } from "./elements.js";
-import { periodText } from "./inputs.js";
+import { periodText, zonedText } from "./inputs.js";
 import { commandList, detailPage, encodePath, fieldList, fillFiltered, filterBox, group, heading, linkTo, page } from "./layout.js";
 import { failingFirst, lrpSpan, stateSpan } from "./lrp_spans.js";
 import { polled } from "./polling.js";
@@ -53,6 +53,7 @@ export function databasePage(key) {
     ...(row.operation?.fields ?? []),
     ...row.alarms.map((each) => ["alarm", [{ text: each.what, look: "state failed" }, { text: each.fix, look: "line" }]]),
     ...row.members,
+    ["restored from", row.restored_from && [linkTo("database", `${row.domain}/${row.restored_from}`, row.restored_from), row.restored_at && `as of ${zonedText(row.restored_at)}`]],
     ["engine", row.engine],
     ["plugin", row.plugin],
     ["used by", appSpans(row).length ? appSpans(row) : "nothing"],

@@ -5,11 +5,13 @@ import { ownDomains } from "./session.js";
 const [MINUTE_MS, DAY_MS] = [60000, 86400000];
 const zoned = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "long" });
 const timeZone = zoned.resolvedOptions().timeZone;
-export const periodText = ([start, end]) => `${zoned.format(start * 1000)} to ${zoned.format(end * 1000)}`;
+export const zonedText = (at) => zoned.format(at * 1000);
+export const periodText = (period) => period.map(zonedText).join(" to ");
 let count = 0;
 
 // `description` is an `ActionInput` of the server. A moment also has `periods`.
 export function field(description, value = "") {
+  if (description.items?.length) return itemFields(description);
   const { name, label, kind = "text", hint = "", is_optional: isOptional, choices = [] } = description;
   const id = `field-${++count}`;
   const common = { id, name, required: !isOptional && kind !== "lines" && "", "aria-describedby": `${id}-hint` };
@@ -18,7 +20,7 @@ export function field(description, value = "") {
   let input = make("input", { ...typed, type: { number: "number", moment: "datetime-local" }[kind] ?? "text", min: kind === "number" && 0 });
   if (isLong) input = make("textarea", { ...typed, rows: 3, class: kind });
   if (kind === "choice") {
-    const isOpen = !isOptional && !value && choices.length > 1; // a wrong default must not be applied by accident
+    const isOpen = !isOptional && !value && choices.length > 1 && choices[0][0] !== ""; // a wrong default must not be applied by accident
     setChoices((input = make("select", common)), [...(isOpen ? [["", "Choose…"]] : []), ...choices]);
   }
   if (value && kind !== "moment") input.value = value;
@@ -26,6 +28,13 @@ export function field(description, value = "") {
   const element = make("div", { class: "field" }, make("label", { for: id }, label), input, note);
   const read = kind === "moment" ? momentReader(input, note, description.periods ?? [], value) : () => (isLong ? input.value : input.value.trim());
   return { element, input, read };
+}
+
+// A list that has a field for each of its items. It omits the empty ones.
+function itemFields({ name, items }) {
+  const fields = items.map((each) => field({ ...each, name: each.label }));
+  const read = () => fields.filter((each) => each.read()).map((each) => `${each.input.name}=${each.read()}`).join("\n");
+  return { element: make("div", {}, ...fields.map((each) => each.element)), input: { name }, read };
 }
 
 export const setChoices = (select, choices) => keep(select, choices, ([value]) => value, ([value, text]) => make("option", { value }, text), () => {});

@@ -3,7 +3,7 @@ import { make } from "./elements.js";
 import { fillFiltered, filterBox, heading, page } from "./layout.js";
 import { usageColumns } from "./metrics.js";
 import { amount, moment, since, until } from "./quantities.js";
-import { all, cluster, isLarge } from "./store.js";
+import { all, cellNote, isLarge, taskCounts } from "./store.js";
 import { liveTable } from "./table.js";
 
 const TASK_TABS = [["Tasks", "#/tasks"], ["Schedules", "#/schedules"]];
@@ -35,12 +35,12 @@ const cellColumns = [
   { title: "Memory", number: true, text: (row) => amount(row.memory_mb) },
   { title: "Backend", text: (row) => row.backend },
   age("Since", "since"),
-  { title: "Note", text: (row) => [row.note, row.why].filter(Boolean).join(": ") },
+  { title: "Note", ages: true, text: (row) => [cellNote(row), row.why].filter(Boolean).join(": ") },
 ];
 
 const taskColumns = [
   { title: "Task", phone: "first", text: (row) => row.label, link: (row) => `#/task/${row.name}` },
-  { title: "State", phone: "state", text: (row) => taskState(row), look: (row) => stateLook(taskState(row)) },
+  { title: "State", phone: "state", text: (row) => row.outcome, look: (row) => stateLook(row.outcome) },
   { title: "Cell", text: (row) => row.cell, link: (row) => row.cell && `#/cell/${row.cell}` },
   { ...age("Age", "created"), phone: "aside" },
   { title: "Result", phone: "second", text: (row) => row.result },
@@ -59,8 +59,6 @@ const scheduleColumns = [
   { title: "Note", text: (row) => row.note },
 ];
 
-const taskState = (row) => (row.failed ? "failed" : row.state.toLowerCase());
-
 const nothing = {
   task: ["No tasks. To start one, run:", "diegod task run echo hello"],
   schedule: ["No schedules. To create one, see:", "diegod task schedule -h"],
@@ -68,8 +66,8 @@ const nothing = {
   cell: "No cell has registered yet.",
 };
 
-function list(kind, caption, columns, inTheirOrder, isMeant = () => true, isFiltered = () => false) {
-  const table = liveTable(caption, columns, nothing[kind]);
+function list(kind, caption, columns, inTheirOrder, isMeant = () => true, isFiltered = () => false, whenEmpty = nothing[kind]) {
+  const table = liveTable(caption, columns, whenEmpty);
   return {
     element: table.element,
     update() {
@@ -81,7 +79,7 @@ function list(kind, caption, columns, inTheirOrder, isMeant = () => true, isFilt
 
 export const instances = (isMeant) => list("instance", "Instances", instanceColumns([], (row) => row.note), byName, isMeant);
 export const cells = () => list("cell", "Cells", cellColumns, byName);
-export const tasks = (isMeant) => list("task", "Tasks", taskColumns, latestFirst, isMeant);
+export const tasks = (isMeant, whenEmpty) => list("task", "Tasks", taskColumns, latestFirst, isMeant, undefined, whenEmpty);
 
 // A schedule records only the runs of its cron expression. Those of "Run now" are known from their tasks.
 export function scheduleRows() {
@@ -106,9 +104,8 @@ export function schedulesPage() {
   });
 }
 
-function lastRun({ name, created, ended, failed, result }) {
-  const outcome = failed ? "failed" : ended ? "succeeded" : "unfinished";
-  return { last: created, task: name, outcome, failed, note: failed ? result : "" };
+function lastRun({ name, created, ended, outcome, failed, result }) {
+  return { last: created, task: name, outcome: ended ? outcome : "unfinished", failed, note: failed ? result : "" };
 }
 
 export function allInstances() {
@@ -132,16 +129,16 @@ export function instancesOfLrp(guid, charts) {
 // Of many tasks only the latest are here; how many there are is known all the same.
 export function tasksPage() {
   const filter = filterBox("Filter tasks");
-  const table = list("task", "Tasks", taskColumns, latestFirst, (row) => filter.matches(row.label, row.domain, taskState(row), row.result, row.schedule), filter.isActive);
+  const table = list("task", "Tasks", taskColumns, latestFirst, (row) => filter.matches(row.label, row.domain, row.outcome, row.result, row.schedule), filter.isActive);
   const counts = make("p", { class: "counts" });
   return page([], heading("Tasks", TASK_TABS, filter.element), counts, {
     element: table.element,
     update() {
-      const byState = Object.entries(cluster().tasks ?? {});
+      const byState = Object.entries(taskCounts());
       const sum = byState.reduce((total, [, count]) => total + count, 0);
-      const told = byState.map(([state, count]) => `${count} ${state.toLowerCase()}`).join(", ");
+      const told = byState.map(([state, count]) => `${count} ${state}`).join(", ");
       const shown = all("task").size;
-      counts.textContent = sum > shown ? `${told}. Showing the latest ${shown}.` : told;
+      counts.textContent = sum > shown ? `${told}. Showing ${shown}: the latest tasks, and the latest failures.` : told;
       table.update();
     },
   });

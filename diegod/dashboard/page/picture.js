@@ -3,7 +3,7 @@
 import { fillSpans, keep, make, say, set } from "./elements.js";
 import { canarySpan } from "./lrp_spans.js";
 import { amount, counted } from "./quantities.js";
-import { all, isLarge } from "./store.js";
+import { all, cellNote, isLarge } from "./store.js";
 
 const looks = ["running", "starting", "unclaimed", "crashed", "unreachable", "exited", "suspect", "evacuating", "task"];
 const inOrder = new Intl.Collator("en", { numeric: true }).compare;
@@ -99,7 +99,7 @@ function fillCell(part, cell, boxes) {
   if (cell.name) {
     const used = boxes.reduce((sum, box) => sum + box.card.memory_mb, load?.memory_mb ?? 0);
     const used_share = cell.memory_mb ? Math.min(used / cell.memory_mb, 9.99) : 0;
-    say(note, cell.note);
+    say(note, cellNote(cell));
     set(note, "title", cell.why || null);
     if (bar.value !== Math.min(used_share, 1)) bar.value = used_share;
     say(share, `${Math.round(used_share * 100)} % of memory reserved`);

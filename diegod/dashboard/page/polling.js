@@ -3,7 +3,7 @@ import { request } from "./server.js";
 import { redraw } from "./store.js";
 
 const SLOWDOWN = 4; // a cluster that responds slowly is queried less often
-const EVENTS = ["visibilitychange", "actiondone"];
+export const EVENTS = ["visibilitychange", "actiondone"];
 
 // `data` is the last successful response, or null. `error` is set while requests fail.
 export function polled(path, intervalMs = 5000) {

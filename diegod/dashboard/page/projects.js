@@ -19,7 +19,7 @@ const serviceSpan = (service) => linkTo(service.lrp ? "lrp" : "task", service.lr
 function stateOf(service) {
   const card = cardOf(service);
   if (service.lrp) return card?.state ?? "stopped";
-  return card.failed ? "failed" : ({ PENDING: "pending", RUNNING: "running" }[card.state] ?? "completed");
+  return { succeeded: "completed", cancelled: "stopped" }[card.outcome] ?? card.outcome;
 }
 
 export const projectRows = (source) => failingFirst(source.data?.projects ?? [], (project) => worstState(project.services.map(stateOf)))

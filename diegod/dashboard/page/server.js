@@ -14,7 +14,7 @@ export async function read(pending) {
     const response = await pending;
     const isJson = response.headers.get("Content-Type")?.startsWith("application/json");
     const form = isJson ? await response.json() : { error: PROBLEMS[response.status] ?? DISCONNECTED };
-    return response.status === 401 ? { ...form, isSignedOut: true } : form;
+    return response.ok ? form : { ...form, isSignedOut: response.status === 401, isAbsent: response.status === 404 };
   } catch {
     return { error: "no response from the server" };
   }

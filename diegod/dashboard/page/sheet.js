@@ -2,13 +2,14 @@
 import { actionBar } from "./actions.js";
 import { keep, make, say, set } from "./elements.js";
 import { historyPart } from "./history.js";
-import { commandList, fieldList } from "./layout.js";
+import { commandList, fieldList, group } from "./layout.js";
 import * as lists from "./lists.js";
 import { logPart } from "./logs.js";
 import { crashList, instanceLinks, lrpParts } from "./lrp_parts.js";
+import { EVENTS } from "./polling.js";
 import { request } from "./server.js";
 import { isOwn } from "./session.js";
-import { all } from "./store.js";
+import { all, tasksOn } from "./store.js";
 import { plainTable } from "./table.js";
 
 const AGAIN_MS = 10000; // texts like "in 12s" grow old
@@ -21,20 +22,16 @@ export function sheet(kind, ref) {
   const about = fieldList((told) => told.fields, "Details");
   const tables = make("div");
   const story = storyPart();
-  const actions = actionBar();
+  const actions = actionBar((told) => told.actions.map((offer) => (offer.action === "cell/drain" ? { ...offer, prepare: () => withTasks(offer) } : offer)));
   const crashes = crashList(kind === "lrp" ? ref : "");
   const logs = ["lrp", "task"].includes(kind) ? logPart(() => [["Logs", `${kind}/${ref}`]]) : null;
   const hasHistory = kind === "cell" || (kind === "lrp" && !ref.includes("/"));
   const charts = hasHistory ? historyPart(kind, ref, () => (kind === "lrp" && isOwn(all("lrp").get(ref)?.domain) ? [[ref, ref]] : []), logs) : null;
   const logPlace = make("div");
   const live = liveList(kind, ref);
-  const element = make(
-    "div", { class: "sheet" },
-    make("p", { class: "kind" }, kind === "lrp" ? (ref.includes("/") ? "instance" : "LRP") : kind),
-    make("h1", {}, ref), headline, crashes.element, actions.element, charts?.element ?? "", logPlace, standing.element,
-    ...(live ? [live.element] : []),
-    tables, commands.element, story.element, about.element,
-  );
+  const noun = kind === "lrp" ? (ref.includes("/") ? "instance" : "LRP") : kind;
+  const current = make("div", {}, crashes.element, actions.element, charts?.element ?? "", logPlace, standing.element, live?.element ?? "", tables, commands.element);
+  const element = make("div", { class: "sheet" }, make("p", { class: "kind" }, noun), make("h1", {}, ref), headline, current, story.element, about.element);
   let isClosed = false;
   let timer = 0;
   let isLoadDue = false;
@@ -46,7 +43,11 @@ export function sheet(kind, ref) {
     const [told, past] = await Promise.all([request(`sheet/${kind}/${ref}`), request(`story/${kind}/${ref}`)]);
     if (isClosed) return;
     if (!isLoadDue) timer = setTimeout(load, AGAIN_MS);
-    if (told.error) {
+    current.hidden = Boolean(told.isAbsent); // only the story outlasts a record
+    if (told.isAbsent) {
+      say(headline, `This ${noun} does not exist, or is not in your domains.`);
+      about.update({ fields: [] });
+    } else if (told.error) {
       say(headline, told.error);
     } else {
       fill(told);
@@ -61,7 +62,7 @@ export function sheet(kind, ref) {
     if (logs && !logPlace.firstChild) logPlace.append(logs.element);
   }
 
-  document.addEventListener("visibilitychange", load);
+  for (const name of EVENTS) document.addEventListener(name, load);
   load();
   live?.update();
   return {
@@ -80,12 +81,18 @@ export function sheet(kind, ref) {
     close() {
       isClosed = true;
       clearTimeout(timer);
-      document.removeEventListener("visibilitychange", load);
+      for (const name of EVENTS) document.removeEventListener(name, load);
       logs?.close();
       charts?.close();
       live?.close?.();
     },
   };
+}
+
+// The names are those at the time of the click.
+function withTasks(offer) {
+  const names = tasksOn(offer.name).map((task) => task.label).join(", ");
+  return names ? { ...offer, warning: `Tasks do not move, and these are running on it: ${names}. ${offer.warning}` } : offer;
 }
 
 // Repeated crashes are folded into one line, and a button shows every event.
@@ -113,7 +120,7 @@ function storyPart() {
 
 // The parts that are updated from the cards.
 function liveList(kind, ref) {
-  if (kind === "cell") return lists.instances((row) => row.cell === ref);
+  if (kind === "cell") return group({}, lists.tasks((row) => row.cell === ref && !row.ended, null), lists.instances((row) => row.cell === ref));
   if (kind === "schedule") return lists.tasks((row) => row.schedule === ref);
   if (kind === "lrp" && !ref.includes("/")) return lrpParts(ref);
   return kind === "lrp" ? instanceLinks(ref) : null;

@@ -16,8 +16,17 @@ let connectedPath = "";
 export const all = (kind) => cards[kind];
 export const hasCards = () => isFilled;
 export const cluster = () => cards.cluster.get("") ?? {};
+export const taskCounts = () => cards.cluster.get("tasks") ?? {};
 // In a large cluster, the server sends the totals of each cell, and only the instances in focus.
 export const isLarge = () => cards.load.size > 0;
+export const tasksOn = (cell) => [...cards.task.values()].filter((task) => task.cell === cell && !task.ended);
+
+// A cell is "draining" until it is empty, and then "drained".
+export function cellNote(cell) {
+  if (cell.note === cell.note_if_empty) return cell.note;
+  const hasInstances = isLarge() ? Object.keys(cards.load.get(cell.name) ?? {}).length : [...cards.instance.values()].some((row) => row.cell === cell.name);
+  return hasInstances || tasksOn(cell.name).length ? cell.note : cell.note_if_empty;
+}
 
 // `query` names the LRP or the cell that the page shows: { lrp }, { cell } or {}.
 export function focusOn(query) {

@@ -44,6 +44,17 @@ const localSpans = (row) => row.local_backups.flatMap((each) => [
   each.problem && { text: each.problem, look: "detail" },
 ]);
 
+const offsiteSpans = ({ offsite_backups: backups }) => backups.flatMap((each) => [
+  backups.length > 1 && { text: `directory ${each.index}`, look: "detail" },
+  line(each.taken ? ago(each.taken) : { text: "none yet" }),
+  each.doubt && { text: each.doubt, look: "detail state odd" },
+  each.problem && { text: `failed ${since(each.attempted)} ago`, look: "state failed" },
+  each.problem && { text: each.problem, look: "detail" },
+]);
+
+// Backup tasks write to a repository of the user's own. Most volumes have none.
+const taskSpans = (row) => (row.backups.length || row.schedules.length ? backupSpans(row) : []);
+
 const scheduleSpans = (row) => row.schedules.flatMap((each) => [
   linkTo("schedule", each.name, each.when),
   each.paused ? { text: "paused", look: "tag odd" } : { text: `next ${until(each.next)}`, about: moment(each.next), look: "detail" },
@@ -97,8 +108,9 @@ const columns = [
   { title: "Size", number: true, text: size },
   { title: "Used by", spans: (row) => userSpans(row).map(line) },
   { title: "Local backups", optional: true, spans: localSpans },
-  { title: "Last backup", spans: backupSpans },
-  { title: "Backup schedule", spans: (row) => (row.schedules.length ? scheduleSpans(row) : [{ text: "none", look: "faint" }]) },
+  { title: "Off-site backup", spans: (row) => (row.offsite_backups.length ? offsiteSpans(row) : [{ text: "none", look: "faint" }]) },
+  { title: "Last backup task", optional: true, spans: taskSpans },
+  { title: "Backup schedule", optional: true, spans: scheduleSpans },
 ];
 
 // The volumes for which `isMeant` is true, on the page of something else. It is hidden while empty.
@@ -115,7 +127,7 @@ export function volumesPage() {
   const filter = filterBox("Filter volumes");
   const nothing = ["No volumes. To create one, run:", "diegod volume create data --size 1g"];
   const table = liveTable("Volumes", [...columns, { title: "Domain", text: (row) => row.domain }], nothing);
-  const matches = (row) => filter.matches(row.name, row.domain, row.failure ? "failed" : "", ...row.lrps, ...row.directories.map((each) => each.cell));
+  const matches = (row) => filter.matches(row.name, row.domain, row.failure || [...row.offsite_backups, ...row.local_backups].some((each) => each.problem) ? "failed" : "", ...row.lrps, ...row.directories.map((each) => each.cell));
   const actions = actionBar();
   return page([source], heading("Volumes", [], actions.element, filter.element), {
     element: table.element,
@@ -138,8 +150,9 @@ export function volumePage(name) {
     ...replicationFields(row),
     ["used by", userSpans(row)],
     ["local backups", row.local_backups.length ? localSpans(row) : "none"],
-    ["last backup", backupSpans(row)],
-    ["backup schedule", row.schedules.length ? scheduleSpans(row) : "none"],
+    ["off-site backup", row.offsite_backups.length ? offsiteSpans(row) : "none"],
+    ["last backup task", taskSpans(row)],
+    ["backup schedule", scheduleSpans(row)],
     ["driver", row.driver],
     ["domain", row.domain],
     ["created", ago(row.created)],

@@ -10,6 +10,7 @@ from aiohttp import WSServerHandshakeError
 
 from diegod.dashboard.actions.catalog import ACTIONS
 from diegod.dashboard.actions.requests import ActionRequest
+from diegod.models.errors import DomainError, Reason
 from diegod.v1.backup_pb2 import BackupProgress
 from diegod.v1.record_pb2 import Rollout, Task
 from diegod.v1.secret_pb2 import SetSecretReply
@@ -27,7 +28,12 @@ RESTORE = {"database": "db-2", "moment": "", "use": ""}
 async def site():
     async with a_site() as site:
         cancelled = records.a_task(failure=Task.CANCELLED)
-        site.cluster.calls["TaskService/Cancel"] = CancelTaskReply(task=cancelled)
+
+        def cancel(_):
+            site.cluster.calls["TaskService/Get"].task.CopyFrom(cancelled)
+            return CancelTaskReply(task=cancelled)
+
+        site.cluster.calls["TaskService/Cancel"] = cancel
         yield await site.admitted()
 
 
@@ -47,6 +53,7 @@ async def test_an_action_reports_its_command_its_progress_and_its_result(site):
         {"text": "task nightly-report is cancelled"},
         {"result": "done"},
     ]
+    assert (await site.act(CANCEL))[-1] == {"result": "unchanged"}
 
 
 async def test_a_failed_step_fails_a_backup(site):
@@ -133,6 +140,7 @@ def test_the_equivalent_command_exists_and_quotes_its_values(key):
     names = dict.fromkeys(("variable", "key", "database", "app", "old", "host", "engine"), "A")
     flags = {"memory": "", "replace": "--replace", "use": "", "moment": "2026-12-24T08:00:00Z"}
     flags |= {"size": "9", "replicas": "3", "settings": "a=1\nb=", "extensions": "", "workload": ""}
+    flags |= {"parameters": "A=1\nB=2"}
     request = ActionRequest(key, "web", "shop", values | names | flags | {"value": typed})
     words = shlex.split(request.command("default", None))
     for is_joint, group in groupby(words, "&&".__eq__):
@@ -154,6 +162,7 @@ async def test_no_event_has_the_value_of_a_secret(site):
 async def test_a_message_has_the_time_zone_of_the_browser(site):
     add_app(site)
     add_database(site, "")
+    site.cluster.calls["DatabaseService/Get"] = DomainError(Reason.RESOURCE_NOT_FOUND, "no db-2")
     values = RESTORE | {"moment": "2999-01-01T00:00:00Z"}
     form = {"action": "db/restore", "name": "shop-db", "values": values, "utc_offset_minutes": 345}
     assert "2999-01-01 05:45:00+05:45 is in the future" in (await site.act(form))[-1]["error"]

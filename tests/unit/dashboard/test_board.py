@@ -154,6 +154,21 @@ def test_only_the_latest_inactive_tasks_are_retained() -> None:
     assert f"t{TASKS_MAX + 9}" in tasks
 
 
+def test_all_tasks_are_counted_and_later_ones_do_not_displace_a_failure() -> None:
+    board = Board()
+    board.observe(changed(task=records.a_task("bad", state=Task.RUNNING)))
+    board.observe(changed(task=records.a_task("bad", failed=True)))
+    board.observe(changed(task=records.a_task("stopped", failed=True, failure=Task.CANCELLED)))
+    for number in range(TASKS_MAX):
+        board.observe(changed(task=records.a_task(f"t{number}", failed=False)))
+    cards = board.open().take()
+    assert cards["cluster"]["tasks"] == {"failed": 1, "cancelled": 1, "succeeded": TASKS_MAX}
+    assert ("bad" in cards["task"], "stopped" in cards["task"]) == (True, False)
+    board.begin()
+    board.complete()
+    assert board.open().take() == {}
+
+
 def test_the_last_known_state_is_retained_while_the_cluster_is_unreachable() -> None:
     board = Board()
     board.set_cluster({"silence": "", "leader": "bbs-1"})

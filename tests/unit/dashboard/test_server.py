@@ -90,7 +90,7 @@ async def test_the_event_stream_sends_the_full_state_and_then_changes(site: Site
     )
     first, second = await site.messages("/board", 2)
     assert first["cards"]["cell"]["cell-1"]["zone"] == "z1"
-    assert list(second["cards"]) == ["task"]
+    assert list(second["cards"]) == ["cluster", "task"]
 
 
 async def test_the_subscription_is_closed_when_a_browser_disconnects(

@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from itertools import islice
 
 from diegod.internal.v1.command_pb2 import FireSchedule, SkipSlots
+from diegod.models.schedules.overlap import overlap_obstacle
 from diegod.models.schedules.slots import done_until, last_slot, next_slot, parse_problem, slots
 from diegod.models.timestamps import NS_PER_S
 from diegod.scheduler.core.convergence.refills import awaited_refill
@@ -89,15 +90,8 @@ def _fire_or_skip(planner: RepairPlanner, schedule: TaskSchedule, slot: float) -
 
 
 def _concurrency_obstacle(snapshot: ClusterSnapshot, schedule: TaskSchedule) -> str:
-    """Return why the schedule's unfinished runs prevent another run, or "" if they do not."""
-    unfinished = snapshot.unfinished_of(schedule.name)
-    slots_running = {snapshot.tasks[guid].slot.seconds for guid in unfinished}
-    allowed = schedule.max_running if schedule.allow_overlap else 1
-    if not allowed or len(slots_running) < allowed:
-        return ""
-    if allowed == 1:
-        return f"task {unfinished[0]} from an earlier run has not finished"
-    return f"{len(slots_running)} earlier runs have not finished, which is the concurrency limit"
+    unfinished = [snapshot.tasks[guid] for guid in snapshot.unfinished_of(schedule.name)]
+    return overlap_obstacle(schedule, unfinished)
 
 
 def _skip(
