@@ -97,7 +97,7 @@ class Member:
         self._renewals = RequestBatcher(self._release_renewals)
         self._submissions = RequestBatcher(self._release_submissions)
         self.noted_alarms: dict[str, str] = {}
-        """Other alarms, one sentence each, by kind: "backup" or "certificate of cell/c1"."""
+        """Other alarms, one sentence each, by kind, such as "certificate of cell/c1"."""
         #: Each returns its current alarms, with their fixes. They must not block.
         self.alarm_sources: list[Callable[[], Sequence[Alarm]]] = []
         self.failing_sites: Sequence[FailingSite] = ()

@@ -88,8 +88,17 @@ def local_backup_alarms(volume: Volume) -> Iterator[Alarm]:
     for each in () if volume.removing else volume.local_backups:
         about = _subject(volume, VolumeFolder(index=each.index))
         alarm = Alarm(kind=LOCAL_BACKUPS_KIND, about=about, is_warning=True)
+        alarm.subject, alarm.subject_domain = f"volume/{volume.name}", volume.domain
         oldest = f"{each.oldest_at.ToDatetime():%Y-%m-%d %H:%M} UTC"
-        if each.problem:
+        # A former cell can have stopped before it has withdrawn its failure.
+        is_current = any((x.cell_id, x.index) == (each.cell_id, each.index) for x in volume.folders)
+        if each.HasField("failing_since") and is_current:
+            alarm.what = f"{about} gets no local backups, because they fail: {each.problem}"
+            index = f" --index {each.index}" if each.index else ""
+            alarm.fix, alarm.is_warning = "remove the cause", False
+            alarm.command = f"diegod volume backup {volume.name}{index}"
+            alarm.since.CopyFrom(each.failing_since)
+        elif each.problem and is_current:
             alarm.what = f"{about} is not fully protected by local backups: {each.problem}"
         elif each.HasField("shortened_at"):
             left = f"The oldest one is from {oldest}" if each.count else "None is left"
@@ -98,6 +107,7 @@ def local_backup_alarms(volume: Volume) -> Iterator[Alarm]:
                 f"disk space. {left}"
             )
             alarm.fix, alarm.command = "free disk space, or enlarge the disk", "diegod df"
+            alarm.since.CopyFrom(each.shortened_at)
         else:
             continue
         yield alarm

@@ -391,6 +391,7 @@ class LocalBackups(_message.Message):
     SIZE_MB_FIELD_NUMBER: _builtins.int
     PROBLEM_FIELD_NUMBER: _builtins.int
     SHORTENED_AT_FIELD_NUMBER: _builtins.int
+    FAILING_SINCE_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     """After a move, the former cell retains its backups for a week"""
     index: _builtins.int
@@ -407,6 +408,10 @@ class LocalBackups(_message.Message):
     def shortened_at(self) -> _timestamp_pb2.Timestamp:
         """When the cell last deleted one early, for lack of disk space. Unset after a week"""
 
+    @_builtins.property
+    def failing_since(self) -> _timestamp_pb2.Timestamp:
+        """The first of the failed attempts. Set only when two intervals have had no backup"""
+
     def __init__(
         self,
         *,
@@ -418,10 +423,11 @@ class LocalBackups(_message.Message):
         size_mb: _builtins.int = ...,
         problem: _builtins.str = ...,
         shortened_at: _timestamp_pb2.Timestamp | None = ...,
+        failing_since: _timestamp_pb2.Timestamp | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["newest_at", b"newest_at", "oldest_at", b"oldest_at", "shortened_at", b"shortened_at"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["failing_since", b"failing_since", "newest_at", b"newest_at", "oldest_at", b"oldest_at", "shortened_at", b"shortened_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "count", b"count", "index", b"index", "newest_at", b"newest_at", "oldest_at", b"oldest_at", "problem", b"problem", "shortened_at", b"shortened_at", "size_mb", b"size_mb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "count", b"count", "failing_since", b"failing_since", "index", b"index", "newest_at", b"newest_at", "oldest_at", b"oldest_at", "problem", b"problem", "shortened_at", b"shortened_at", "size_mb", b"size_mb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -109,6 +109,9 @@ class Cell:
     def warnings(self, name: str) -> str:
         return " ".join(each.what for each in local_backup_alarms(self.listed[name].volume))
 
+    def is_healthy(self, name: str) -> bool:
+        return all(each.is_warning for each in local_backup_alarms(self.listed[name].volume))
+
     async def back_up(self, name: str) -> str:
         (backup,) = [x async for x in self.backups.back_up(BackUpVolumeRequest(name=name), None)]
         return backup.id
@@ -209,6 +212,24 @@ async def test_a_volume_above_the_share_is_not_copied_and_displaces_nothing(cell
         await cell.back_up("huge")
     await cell.space.free_space_if_enough(100_000 * MB)
     assert len(cell.ids("small")) == 1
+    await cell.after(3 * DAY_S)
+    assert cell.is_healthy("huge")
+
+
+async def test_failing_backups_are_a_problem_after_two_intervals_until_one_succeeds(cell):
+    (cell.add("data") / "file").write_text("rows")
+    cell.leave_free(100)
+    await cell.after(3 * DAY_S)  # the machine was off
+    await cell.after(HOUR_S / 2)
+    assert ("needs another" in cell.warnings("data"), cell.is_healthy("data")) == (True, True)
+    await cell.after(HOUR_S / 2)
+    assert not cell.is_healthy("data")
+    cell.start()
+    await cell.after(5)
+    assert not cell.is_healthy("data")
+    (cell.disk / "ballast").unlink()
+    await cell.after(HOUR_S)
+    assert (len(cell.ids("data")), cell.warnings("data")) == (1, "")
 
 
 async def test_a_damaged_repository_is_repaired_and_reported(cell):

@@ -135,6 +135,8 @@ class LocalCatalog(_message.Message):
     IS_UNTIDY_FIELD_NUMBER: _builtins.int
     STATE_FIELD_NUMBER: _builtins.int
     DAMAGED_AT_FIELD_NUMBER: _builtins.int
+    FAILING_SINCE_FIELD_NUMBER: _builtins.int
+    INTERVAL_S_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
     name: _builtins.str
     volume_id: _builtins.int
@@ -151,6 +153,10 @@ class LocalCatalog(_message.Message):
     is_untidy: _builtins.bool
     """The repository may have data that no backup needs"""
     damaged_at: _builtins.float
+    failing_since: _builtins.float
+    """The first failure after the last success. 0: none"""
+    interval_s: _builtins.float
+    """The usual time between two backups. 0: an hour"""
     @_builtins.property
     def backups(self) -> _containers.RepeatedCompositeFieldContainer[_volume_pb2.VolumeBackup]:
         """Oldest first"""
@@ -182,10 +188,12 @@ class LocalCatalog(_message.Message):
         is_untidy: _builtins.bool = ...,
         state: _backup_pb2.RepositoryState | None = ...,
         damaged_at: _builtins.float = ...,
+        failing_since: _builtins.float = ...,
+        interval_s: _builtins.float = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["shortened_at", b"shortened_at", "state", b"state"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "damaged_at", b"damaged_at", "domain", b"domain", "due_at", b"due_at", "fingerprint", b"fingerprint", "growth_mb", b"growth_mb", "index", b"index", "is_untidy", b"is_untidy", "name", b"name", "pinned", b"pinned", "problem", b"problem", "shortened_at", b"shortened_at", "size_mb", b"size_mb", "state", b"state", "unused_since", b"unused_since", "volume_id", b"volume_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "damaged_at", b"damaged_at", "domain", b"domain", "due_at", b"due_at", "failing_since", b"failing_since", "fingerprint", b"fingerprint", "growth_mb", b"growth_mb", "index", b"index", "interval_s", b"interval_s", "is_untidy", b"is_untidy", "name", b"name", "pinned", b"pinned", "problem", b"problem", "shortened_at", b"shortened_at", "size_mb", b"size_mb", "state", b"state", "unused_since", b"unused_since", "volume_id", b"volume_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

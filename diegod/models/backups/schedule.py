@@ -1,11 +1,11 @@
-"""Decides when the next off-site backup is due, and when it is overdue."""
+"""Decides when the next off-site backup is due, and when a backup is overdue or has lapsed."""
 
 from diegod.models.timestamps import seconds
 from diegod.v1.backup_pb2 import BackupState
 
 RETRY_S = 300.0
-#: A backup that is in progress is not overdue, however short the interval is.
-_GRACE_S = 3600.0
+#: The time that one attempt may take, however short the interval is.
+ATTEMPT_S = 3600.0
 
 
 def is_due(state: BackupState, every_s: float, now: float) -> bool:
@@ -17,6 +17,13 @@ def is_due(state: BackupState, every_s: float, now: float) -> bool:
     return is_old and abs(now - seconds(state.attempted_at)) >= min(RETRY_S, every_s)
 
 
-def is_overdue(state: BackupState, every_s: float, now: float) -> bool:
-    age_s = now - seconds(state.verified_backup_at)
-    return state.HasField("verified_backup_at") and age_s > every_s + max(every_s, _GRACE_S)
+def is_overdue(succeeded_at: float, every_s: float, now: float) -> bool:
+    return now - succeeded_at > every_s + max(every_s, ATTEMPT_S)
+
+
+def has_lapsed(succeeded_at: float, every_s: float, failed_at: float) -> bool:
+    """Return whether a failed attempt makes the cluster unhealthy.
+
+    The time of the attempt decides, so a machine that was off gets a new attempt first.
+    """
+    return failed_at - succeeded_at >= 2 * every_s

@@ -21,6 +21,10 @@ class VolumeBackupError(Exception):
     """A volume's backup, or its restore from a backup, failed. Users see the message."""
 
 
+class ExcludedVolumeError(VolumeBackupError):
+    """The volume gets no such backup by design, so the cluster stays healthy."""
+
+
 def gets_backups(volume: Volume) -> bool:
     return not (volume.driver or volume.replicated_by)
 

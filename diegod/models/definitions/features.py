@@ -53,6 +53,8 @@ FILE_LAYERS = "file-layers"
 VOLUME_REFILLS = "volume-refills"
 #: The cell backs up volumes to its own disk, and refills one from the backup of another.
 LOCAL_BACKUPS = "local-backups"
+#: The cell's settings turn those backups off.
+NO_LOCAL_BACKUPS = "no-local-backups"
 #: The cell stores replicated volumes. It reports this only while its host has btrfs.
 REPLICATED_VOLUMES = "replicated-volumes"
 #: The cell stores a task's `output_image`.

@@ -14,6 +14,7 @@ from diegod.cellruntime.volumes.backups.repository import DomainRepositories
 from diegod.cellruntime.volumes.backups.service import VolumeBackups
 from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.config.schema import Settings
+from diegod.models.definitions.features import NO_LOCAL_BACKUPS
 from diegod.node.cell_parts.volumes import VolumesOfBbs
 from diegod.world import Clock
 
@@ -39,6 +40,7 @@ def make_volume_backups(
     reserve_bytes = (settings.cell.min_free_disk_mb + _MARGIN_MB) << 20
     repositories = DomainRepositories(records.open_repository, work / "cache", reserve_bytes)
     cell, users = settings.cell, agent.directory_users
+    agent.row.set_host_feature(NO_LOCAL_BACKUPS, not cell.volumes.local_backup_percent)
     space = LocalSpace(
         work / "local", cell.volumes.local_backup_percent, cell.min_free_disk_mb, free_caches, clock
     )

@@ -22,6 +22,7 @@ from diegod.raftbbs.backup.check_store import NO_FILES, check_in_subprocess
 from diegod.raftbbs.backup.copying import require_disk_space, take
 from diegod.raftbbs.backup.directories import directory_problem
 from diegod.raftbbs.backup.file import BackupRefused
+from diegod.raftbbs.backup.outcome import BackupOutcome
 from diegod.raftbbs.core.cluster.backup_retention import to_remove
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.raft.store_compaction import COMPACTION_DIRECTORY
@@ -30,7 +31,6 @@ from diegod.raftbbs.store.identity import StoreIdentity
 from diegod.world import Clock
 from diegod.world.programs import never, run_program
 
-ALARM = "backup"
 COPY_FOLDER = "backup"
 AFTER_TIMEOUT_S = 600.0
 HOUR_S = 3600.0
@@ -62,6 +62,8 @@ class Backups:
         self._member = member
         self._clock = clock
         self._stopping = threading.Event()
+        self._outcome = BackupOutcome()
+        member.alarm_sources.append(lambda: self._outcome.alarms())
 
     async def run(self) -> None:
         """Take backups periodically until the member stops."""
@@ -75,19 +77,17 @@ class Backups:
     async def _keep_backing_up(self) -> None:
         while True:
             if self._settings != self._live.current:
-                self._settings = self._live.current
-                self._member.noted_alarms.pop(ALARM, None)
+                self._settings, self._outcome = self._live.current, BackupOutcome()
             is_on = bool(self._settings.directory)
             due_in_s = await self._member.apart(self._due_in_s) if is_on else None
             if await self._live.wait_for_change(self._settings, due_in_s):
                 continue
-            why = await self._member.apart(self._make_one)
-            if why:
-                self._member.noted_alarms[ALARM] = why
-                _log.error("backup.failed", why=why)
+            started_at = self._clock.wall()
+            if why := await self._member.apart(self._make_one):
+                self._outcome.note_failure(why, self._every_s, self._clock.wall())
                 await self._live.wait_for_change(self._settings, min(_RETRY_S_MAX, self._every_s))
             else:
-                self._member.noted_alarms.pop(ALARM, None)
+                self._outcome.note_success(started_at)
 
     @property
     def _every_s(self) -> float:
@@ -107,6 +107,7 @@ class Backups:
         if not verified:
             return 0.0
         self._member.backup_taken_at = verified[-1].manifest.taken_at_s
+        self._outcome.note_earlier(self._member.backup_taken_at)
         age_s = self._clock.wall() - self._member.backup_taken_at
         return max(0.0, self._every_s - max(0.0, age_s))
 

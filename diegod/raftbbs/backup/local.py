@@ -13,6 +13,7 @@ from contextlib import suppress
 import structlog
 
 from diegod.config.schema import BackupSettings, BbsSettings
+from diegod.models.backups.schedule import RETRY_S
 from diegod.models.backups.thinning import DAY_S, HOUR_S, WEEK_S, thinned
 from diegod.process.encryption_keys import KeyFiles
 from diegod.process.live_value import LiveValue
@@ -26,6 +27,7 @@ from diegod.raftbbs.backup.catalog import (
     find_before_upgrades,
 )
 from diegod.raftbbs.backup.file import BackupRefused
+from diegod.raftbbs.backup.outcome import BackupOutcome
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.store import identity
 from diegod.raftbbs.store.counters import NO_FORMAT, read_counters
@@ -87,7 +89,8 @@ class LocalSnapshots:
         self._stopping = threading.Event()
         self._due_at = clock.monotonic() + FIRST_AFTER_S
         self._used_bytes: int | None = None
-        self._failure = ""
+        self._every_s = HOUR_S
+        self._outcome = BackupOutcome()
         self._shortened_at: float | None = None
         self._shortened = ""
         member.alarm_sources.append(self.alarms)
@@ -104,49 +107,57 @@ class LocalSnapshots:
             self._stopping.set()  # waiting for a child process would delay the exit
 
     def alarms(self) -> list[Alarm]:
-        """Report a failure until the next attempt, and a deletion for a day."""
+        """Report a failure until an attempt succeeds, and a deletion for a day."""
         at, name = self._shortened_at, self._member.identity.member_id
         is_recent = at is not None and self._clock.monotonic() - at < DAY_S
-        if not (what := self._failure or (self._shortened if is_recent else "")):
-            return []
-        about, fix = f"snapshots of {name}", f"check the free disk space of {name}"
-        return [Alarm(kind="backup", about=about, what=f"{name} {what}", fix=fix, is_warning=True)]
+        found = self._outcome.alarms()
+        if is_recent and not found:
+            found = [Alarm(kind="backup", what=self._shortened, is_warning=True)]
+        for each in found:
+            each.about, each.what = f"snapshots of {name}", f"{name} {each.what}"
+            each.fix = f"check the free disk space of {name}"
+        return found
 
     def update(self) -> None:
         """Take a snapshot if one is due, and delete those that have expired or do not fit."""
         try:
             if self._clock.monotonic() >= self._due_at:
-                self._due_at, self._failure = self._clock.monotonic() + HOUR_S, ""
-                self._take_if_due()
+                self._due_at = self._clock.monotonic() + HOUR_S
+                self._outcome.note_success(self._take_if_due())
         except _ERRORS as error:
-            self._failure = f"cannot take a local snapshot of its store: {error}"
-            _log.error("backup.failed", why=self._failure)
+            self._due_at = self._clock.monotonic() + RETRY_S
+            why = f"cannot take a local snapshot of its store: {error}"
+            self._outcome.note_failure(why, self._every_s, self._clock.wall())
         with suppress(OSError):  # the next snapshot reports a broken disk
             self._expire()
             self._free_space()
 
-    def _take_if_due(self) -> None:
-        member, store = self._member, self._member.environment
+    def _take_if_due(self) -> float:
+        """Return the last time at which the store needed no snapshot."""
+        member, store, now_s = self._member, self._member.environment, self._clock.wall()
         counters, needed = member.counters(), store.needed_bytes()
         if self._live.current.directory or counters.cluster_format == NO_FORMAT:
-            return
+            return now_s
         free, own = shutil.disk_usage(store.path).free, self._own()
         if own:
             newest = own[-1].manifest
             has_key = store.keyring.active in ("", *newest.key_names)
             if newest.revision == counters.revision and has_key:
-                return
+                return now_s
             share = self._share_bytes(free + (self._used_bytes or 0))
             is_cheap = needed <= _HOURLY_BYTES_MAX and newest.size * _SNAPSHOTS_OF_A_WEEK <= share
-            if not is_cheap and 0 <= self._clock.wall() - newest.taken_at_s < DAY_S:
-                return
+            self._every_s = HOUR_S if is_cheap else DAY_S
+            if not is_cheap and 0 <= now_s - newest.taken_at_s < DAY_S:
+                return newest.taken_at_s
+            self._outcome.note_earlier(newest.taken_at_s)
         if free < (least := 2 * needed + self._reserved_bytes):
             raise BackupRefused(f"it needs {least >> 20} MB of disk space, and has {free >> 20} MB")
-        now_s, keys_of, stops = self._clock.wall(), self._key_files, self._stopping.is_set
+        keys_of, stops = self._key_files, self._stopping.is_set
         path = backed_up(
             store, member.identity, self._directory, now_s, keys_of, stops, with_history=False
         )
         _log.info("backup.created", file=str(path), bytes=path.stat().st_size)
+        return now_s
 
     def _expire(self) -> None:
         now_s, own = self._clock.wall(), self._own()

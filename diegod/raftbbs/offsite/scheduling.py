@@ -15,12 +15,7 @@ from diegod.raftbbs.offsite.access import RepositoryAccess
 from diegod.raftbbs.offsite.errors import BACKUP_ERRORS, reason_of
 from diegod.raftbbs.offsite.image_refill import ImageRefill
 from diegod.raftbbs.offsite.jobs import BackupJobs
-from diegod.raftbbs.offsite.reporting import (
-    backup_alarm,
-    recovery_file_alarms,
-    result_alarms,
-    volume_backup_alarms,
-)
+from diegod.raftbbs.offsite.reporting import ResultAlarms, backup_alarm, recovery_file_alarms
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.world import Clock
 
@@ -42,6 +37,7 @@ class BackupScheduler:
         self._refill = refill
         self._clock = clock
         self._not_before = 0.0
+        self._results = ResultAlarms(clock)
 
     async def run(self) -> None:
         self._access.remove_leftovers()
@@ -69,10 +65,11 @@ class BackupScheduler:
             found.append(backup_alarm("drill", DRILL))
         if stored.is_scheduled:
             found += recovery_file_alarms(stored, self._access.own_keys())
-            if member.leadership.leads:
-                found += result_alarms(stored, self._every_s(), self._clock.wall())
-                with self._access.handle.state() as state:
-                    found += volume_backup_alarms(state, self._clock.wall())
+        if stored.is_scheduled and member.leadership.leads:
+            with self._access.handle.state() as state:
+                found += self._results.find(state)
+        else:
+            self._results.forget()
         return found
 
     def schedule(self) -> tuple[float, float] | None:

@@ -31,7 +31,7 @@ from diegod.models.backups.local import (
     retry_s,
 )
 from diegod.models.backups.thinning import DAY_S, HOUR_S, WEEK_S
-from diegod.models.backups.volumes import VolumeBackupError, source_of
+from diegod.models.backups.volumes import ExcludedVolumeError, VolumeBackupError, source_of
 from diegod.models.definitions.volume_locations import generation_of
 from diegod.models.timestamps import NS_PER_S, seconds, stamp
 from diegod.restic.errors import ResticError
@@ -85,13 +85,13 @@ class LocalVolumeBackups:
                 found = await asyncio.to_thread(fingerprint, data, int(settled_ns))
                 if found.digest and found.digest == catalog.fingerprint:
                     catalog.due_at = due_at(directory.volume, directory.folder, now, HOUR_S)
-                    catalog.problem = ""
+                    catalog.problem, catalog.failing_since = "", 0
                     continue
                 size_bytes = found.size_bytes
                 planned_bytes += await self.space.make_room(repository, size_bytes, planned_bytes)
                 planned.append(PlannedBackup(directory, repository, found, now))
             except FAILURES as error:
-                self.note_failure(repository, now, problem_of(error))
+                self.note_failure(repository, now, error)
         return planned
 
     async def store(
@@ -110,16 +110,21 @@ class LocalVolumeBackups:
                 catalog.problem = why and f"its newest local backup is not crash-consistent: {why}"
                 wait_s = interval_s(found.size_bytes, found.entries, captured.pause_s)
                 wait_s = DAY_S if why else wait_s
+                catalog.interval_s, catalog.failing_since = wait_s, 0
                 catalog.due_at = due_at(directory.volume, directory.folder, taken_at_s, wait_s)
                 await repository.save()
         except FAILURES as error:
-            self.note_failure(repository, started_at, problem_of(error))
+            self.note_failure(repository, started_at, error)
             return
         pause_ms = round(captured.pause_s * 1000)
         _log.info("volume.backed_up_locally", volume=catalog.name, pause_ms=pause_ms)
 
-    def note_failure(self, repository: LocalRepository, started_at: float, problem: str) -> None:
-        catalog, now = repository.catalog, self.clock.wall()
+    def note_failure(
+        self, repository: LocalRepository, started_at: float, error: Exception
+    ) -> None:
+        catalog, now, problem = repository.catalog, self.clock.wall(), problem_of(error)
+        is_by_design = isinstance(error, ExcludedVolumeError)
+        catalog.failing_since = 0 if is_by_design else catalog.failing_since or now
         if problem != catalog.problem:
             _log.warning("volume.local_backup_failed", volume=catalog.name, why=problem)
         catalog.due_at, catalog.problem = now + retry_s(now - started_at), problem
@@ -225,9 +230,9 @@ class LocalVolumeBackups:
         own = (each.index for each in volume.folders if each.cell_id == self.cell_id)
         for index in sorted({*known, *own}):
             empty = LocalBackups(cell_id=self.cell_id, index=index)
-            found = self.space.find(volume, index)
-            summary = found.summary(self.cell_id, self.clock.wall()) if found else empty
-            if summary != known.get(index, empty):
+            found, reported = self.space.find(volume, index), known.get(index, empty)
+            summary = found.summary(reported, self.clock.wall()) if found else empty
+            if summary != reported:
                 report = ReportLocalBackups(name=volume.name, volume_id=volume.volume_id)
                 report.backups.CopyFrom(summary)
                 await self.records.report_local_backups(report)

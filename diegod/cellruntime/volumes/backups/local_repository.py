@@ -18,7 +18,7 @@ from google.protobuf.message import DecodeError
 from diegod.cellruntime.disk.directory_size import used_mb
 from diegod.cellruntime.volumes.backups.snapshots import store_snapshot
 from diegod.internal.v1.volume_backup_pb2 import LocalCatalog
-from diegod.models.backups.thinning import WEEK_S
+from diegod.models.backups.thinning import HOUR_S, WEEK_S
 from diegod.models.backups.volumes import SHORT_ID_DIGITS
 from diegod.restic.checks import check_and_repair
 from diegod.restic.runner import Restic
@@ -60,8 +60,9 @@ class LocalRepository:
     def refresh(self) -> None:
         self._retain(self._snapshot_ids())
 
-    def summary(self, cell_id: str, now_s: float) -> LocalBackups:
-        catalog = self.catalog
+    def summary(self, reported: LocalBackups, now_s: float) -> LocalBackups:
+        """`reported` is the previous summary. A restart can lose the failures in the catalog."""
+        catalog, cell_id = self.catalog, reported.cell_id
         found = LocalBackups(cell_id=cell_id, index=catalog.index, count=len(catalog.backups))
         if catalog.backups:
             found.oldest_at.CopyFrom(catalog.backups[0].taken_at)
@@ -71,6 +72,12 @@ class LocalRepository:
             found.problem = "some of its local backups were damaged and deleted. Check the disk"
         if catalog.problem and not catalog.unused_since:
             found.problem = catalog.problem
+        if catalog.failing_since and not catalog.unused_since:
+            # The first failure comes one interval after the last success.
+            if reported.HasField("failing_since"):
+                found.failing_since.CopyFrom(reported.failing_since)
+            elif now_s - catalog.failing_since >= (catalog.interval_s or HOUR_S):
+                found.failing_since.FromSeconds(int(catalog.failing_since))
         if catalog.HasField("shortened_at") and now_s - catalog.shortened_at.seconds < WEEK_S:
             found.shortened_at.CopyFrom(catalog.shortened_at)
         return found

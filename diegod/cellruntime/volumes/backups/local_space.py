@@ -18,6 +18,7 @@ from diegod.cellruntime.volumes.backups.local_repository import LocalRepository
 from diegod.cellruntime.volumes.backups.snapshots import NoSpaceError
 from diegod.internal.v1.volume_backup_pb2 import LocalCatalog
 from diegod.models.backups.local import floor_bytes, shed_count, spare_bytes
+from diegod.models.backups.volumes import ExcludedVolumeError
 from diegod.models.quantities import amount_mb
 from diegod.v1.record_pb2 import Volume
 from diegod.world import Clock
@@ -92,14 +93,14 @@ class LocalSpace:
     async def make_room(
         self, repository: LocalRepository, size_bytes: int, planned_bytes: int
     ) -> int:
-        """Return the space that a new backup needs, with its copy. Raises NoSpaceError.
+        """Return the space that a new backup needs, with its copy. Raises VolumeBackupError.
 
         `size_bytes`: the size of the directory. `planned_bytes`: the needs of the other backups
         of the same capture. Only the caches and this repository's older backups give way.
         """
         catalog = repository.catalog
         if size_bytes > (share_bytes := self._share_bytes()):
-            raise NoSpaceError(
+            raise ExcludedVolumeError(
                 f"it is larger than {amount_mb(share_bytes >> 20)}, which is the share of the disk "
                 "for local backups"
             )

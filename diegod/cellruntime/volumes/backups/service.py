@@ -243,7 +243,7 @@ class VolumeBackups:
             return await self._run(capture_and_store(), is_local=bool(planned))
         except FAILURES as error:
             for each in pending.values():
-                self.local.note_failure(each.repository, each.started_at, problem_of(error))
+                self.local.note_failure(each.repository, each.started_at, error)
             raise
 
     async def _rehearse(self, work: Coroutine[Any, Any, str]) -> str:

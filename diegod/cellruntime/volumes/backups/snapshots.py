@@ -10,7 +10,7 @@ from pathlib import Path
 
 from diegod.cellruntime.layers.seeding import sync_file_system
 from diegod.cellruntime.volumes.backups.sparse_files import list_sparse_files, restore_allocation
-from diegod.models.backups.volumes import SHORT_ID_DIGITS, VolumeBackupError
+from diegod.models.backups.volumes import SHORT_ID_DIGITS, ExcludedVolumeError, VolumeBackupError
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.restic.runner import Restic, ResticSnapshot
 from diegod.v1.volume_pb2 import VolumeBackup
@@ -29,7 +29,7 @@ class NoSpaceError(VolumeBackupError):
 
 def require_linux() -> None:
     if sys.platform != "linux":
-        raise VolumeBackupError("only cells on Linux have automatic backups")
+        raise ExcludedVolumeError("only cells on Linux have automatic backups")
 
 
 async def store_snapshot(restic: Restic, host: str, copy: Path, backup: VolumeBackup) -> None:

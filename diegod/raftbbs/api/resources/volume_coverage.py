@@ -2,11 +2,13 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
+from typing import NamedTuple
 
 from diegod.internal.v1.volume_backup_pb2 import RunVolumeBackupsRequest
 from diegod.models.backups.policy import BackupPolicy
 from diegod.models.backups.volumes import FIRST_BACKUP_S, destination_id, gets_backups
 from diegod.models.databases.names import PREFIX, volume_name
+from diegod.models.definitions.features import NO_LOCAL_BACKUPS
 from diegod.models.errors import DomainError
 from diegod.models.timestamps import seconds
 from diegod.raftbbs.api.member_handle import MemberHandle
@@ -27,26 +29,35 @@ _GRACE_S = 600.0
 VolumeResult = tuple[str, str]
 
 
+class UncoveredDirectory(NamedTuple):
+    volume: Volume
+    folder: VolumeFolder
+    text: str
+
+
 def coverage(state: StateView, now: float) -> list[str]:
     """Return a line for each volume and host directory that a rebuild would not bring back."""
-    return [*unrestorable(state), *backup_problems(state, now), *excluded_data(state)]
+    directories = (*unrestorable(state), *backup_problems(state, now))
+    return [*(each.text for each in directories), *excluded_data(state)]
 
 
-def unrestorable(state: StateView) -> Iterator[str]:
-    """Yield a line for each volume whose newest backup is damaged or missing."""
+def unrestorable(state: StateView) -> Iterator[UncoveredDirectory]:
+    """Yield each directory whose newest backup is damaged or missing."""
     damaged = {name for each in stored_backups(state).repositories for name in each.damaged_ids}
-    for name, folder in _directories(state) if damaged else ():
+    for name, volume, folder in _directories(state) if damaged else ():
         if folder.backup.snapshot_id in damaged:
-            yield f"volume {name}: its newest backup cannot be restored"
+            text = f"volume {name}: its newest backup cannot be restored"
+            yield UncoveredDirectory(volume, folder, text)
 
 
-def backup_problems(state: StateView, now: float) -> Iterator[str]:
-    """Yield a line for each volume that should have a current backup, but has none."""
+def backup_problems(state: StateView, now: float) -> Iterator[UncoveredDirectory]:
+    """Yield each directory that should have a current backup, but has none."""
     destination, policy = destination_id(stored_backups(state).destination), backup_policy(state)
-    for name, folder in _directories(state):
+    for name, volume, folder in _directories(state):
         if problem := _backup_problem(folder, destination, policy, now):
             obstacle = _obstacle(state, folder)
-            yield f"volume {name}: {problem}" + (f"; {obstacle}" if obstacle else "")
+            text = f"volume {name}: {problem}" + (f"; {obstacle}" if obstacle else "")
+            yield UncoveredDirectory(volume, folder, text)
 
 
 def excluded_data(state: StateView) -> Iterator[str]:
@@ -72,6 +83,9 @@ def local_exclusion(state: StateView, volume: Volume) -> str:
     record = stored_database(state, volume.domain, name) if is_database else None
     if volume.replicated_by or (record is not None and record.engine == "postgres"):
         return "PostgreSQL has its own archive, which diegod db restore reads"
+    cells = [state.cell(each.cell_id) or Cell() for each in volume.folders]
+    if cells and all(NO_LOCAL_BACKUPS in each.features for each in cells):
+        return "its cell has local backups turned off"
     return ""
 
 
@@ -99,7 +113,7 @@ async def _run_on_cells(
     await handle.read(stale=False)
     with handle.state() as state:
         directories = list(_directories(state, only_local=request.only_local))
-        for name, folder in directories:
+        for name, _, folder in directories:
             cell = state.cell(folder.cell_id)
             if (obstacle := _obstacle(state, folder)) or cell is None:
                 results.put_nowait((name, obstacle))
@@ -132,12 +146,12 @@ async def _run_on_cells(
 
 def _directories(
     state: StateView, *, only_local: bool = False
-) -> Iterator[tuple[str, VolumeFolder]]:
+) -> Iterator[tuple[str, Volume, VolumeFolder]]:
     for volume in state.scan(Volume):
         if only_local and local_exclusion(state, volume):
             continue
         for folder in volume.folders if gets_backups(volume) and not volume.removing else ():
-            yield name_of(volume.name, folder.index), folder
+            yield name_of(volume.name, folder.index), volume, folder
 
 
 def _obstacle(state: StateView, folder: VolumeFolder) -> str:

@@ -25,7 +25,8 @@ def test_backup_is_due_after_one_interval_and_overdue_after_two(
     state = BackupState()
     state.verified_backup_at.seconds = NOW - verified_ago
     state.attempted_at.seconds = NOW - attempted_ago
-    assert (is_due(state, 6 * HOUR, NOW), is_overdue(state, 6 * HOUR, NOW)) == (due, overdue)
+    assert is_due(state, 6 * HOUR, NOW) is due
+    assert is_overdue(NOW - verified_ago, 6 * HOUR, NOW) is overdue
 
 
 def test_retention_keeps_the_newest_and_the_weekly_backups():

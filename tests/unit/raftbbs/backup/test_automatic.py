@@ -27,7 +27,6 @@ from diegod.process.encryption_keys import keyring_from, load_configured_keyring
 from diegod.process.statuses import StartError
 from diegod.raftbbs.backup import automatic, check_store, file
 from diegod.raftbbs.backup.automatic import (
-    ALARM,
     HOUR_S,
     BackupFailed,
     Backups,
@@ -152,15 +151,17 @@ def test_damaged_pages_are_detected_without_crashing_the_caller(tmp_path: Path) 
 @pytest.fixture
 def member(store: Environment) -> Member:
     """A member with only the parts that automatic backups need. It is never ticked."""
-    alarms: dict[str, str] = {}
     stand_in = SimpleNamespace(
         environment=store,
         identity=BIRTH,
-        alarms=alarms,
-        noted_alarms=alarms,
+        alarm_sources=[],
         apart=asyncio.to_thread,
     )
     return cast(Member, stand_in)
+
+
+def _alarms(member: Member) -> str:
+    return " ".join(each.what for source in member.alarm_sources for each in source())
 
 
 async def _made(making: Backups, member: Member, directory: Path, count: int) -> None:
@@ -168,7 +169,7 @@ async def _made(making: Backups, member: Member, directory: Path, count: int) ->
     running = asyncio.create_task(making.run())
     try:
         async with asyncio.timeout(20):
-            while len(find_backups(directory, "prod")) < count and not member.noted_alarms:
+            while len(find_backups(directory, "prod")) < count and not _alarms(member):
                 await asyncio.sleep(0.02)
     finally:
         running.cancel()
@@ -188,12 +189,12 @@ async def test_the_first_backup_is_created_immediately_and_passed_to_the_hook(
             await asyncio.sleep(0.02)
     running.cancel()
     assert [str(each.path) for each in find_backups(directory, "prod")] == [told.read_text()]
-    assert not member.noted_alarms
+    assert not _alarms(member)
 
 
 async def test_no_backup_is_created_without_a_directory(member: Member) -> None:
     await Backups(_bbs(), member, WallClock()).run()
-    assert not member.alarms
+    assert not _alarms(member)
 
 
 async def test_a_restart_does_not_trigger_an_early_backup(
@@ -253,10 +254,10 @@ async def test_a_failed_hook_raises_an_alarm_and_the_backup_is_retained(
     settings = _bbs(directory=str(directory), after=after)
     running = asyncio.create_task(Backups(settings, member, WallClock()).run())
     async with asyncio.timeout(20):
-        while not member.noted_alarms:
+        while not _alarms(member):
             await asyncio.sleep(0.02)
     running.cancel()
-    assert said in member.noted_alarms[ALARM]
+    assert said in _alarms(member)
     assert [each.verified for each in find_backups(directory, "prod")] == [True]
 
 
@@ -273,7 +274,7 @@ async def test_a_stopping_member_does_not_wait_for_a_subprocess(
     await asyncio.gather(running, return_exceptions=True)
     async with asyncio.timeout(20):  # the thread finishes because its subprocess has exited
         await asyncio.get_running_loop().shutdown_default_executor()
-    assert not member.noted_alarms  # a requested stop is not a failure
+    assert not _alarms(member)  # a requested stop is not a failure
 
 
 async def test_a_backup_path_that_is_not_a_directory_raises_an_alarm(
@@ -282,16 +283,28 @@ async def test_a_backup_path_that_is_not_a_directory_raises_an_alarm(
     (tmp_path / "file").write_text("")
     settings = _bbs(directory=str(tmp_path / "file" / "backups"))
     await _made(Backups(settings, member, WallClock()), member, tmp_path, 1)
-    assert f"backup to {tmp_path / 'file' / 'backups'} failed" in member.noted_alarms[ALARM]
+    assert f"backup to {tmp_path / 'file' / 'backups'} failed" in _alarms(member)
 
 
-async def test_the_next_backup_clears_the_alarm(member: Member, directory: Path) -> None:
-    member.noted_alarms[ALARM] = "an earlier one"
-    making = Backups(_bbs(directory=str(directory)), member, WallClock())
+async def test_a_failure_is_a_problem_after_two_intervals_until_a_backup_succeeds(
+    member: Member, directory: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(automatic, "_RETRY_S_MAX", 0.01)
+    directory.write_text("")
+    clock = WallClock()
+    making = Backups(_bbs(directory=str(directory), every_h=6), member, clock)
     running = asyncio.create_task(making.run())
-    async with asyncio.timeout(20):
-        while member.noted_alarms:
-            await asyncio.sleep(0.02)
+
+    async def await_warnings(*expected: bool) -> None:
+        async with asyncio.timeout(20):
+            while tuple(each.is_warning for each in member.alarm_sources[0]()) != expected:
+                await asyncio.sleep(0.02)
+
+    await await_warnings(True)
+    clock.at_s += 6 * HOUR_S
+    await await_warnings(False)
+    directory.unlink()
+    await await_warnings()
     running.cancel()
     assert [each.verified for each in find_backups(directory, "prod")] == [True]
 

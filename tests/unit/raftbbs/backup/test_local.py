@@ -57,9 +57,9 @@ class Site:
         size = max(each.size for each in self.found())
         self.disk_bytes = 512 * MB + int((count + 0.5) * size * 20)
 
-    def warnings(self):
+    def warnings(self, *, is_problem=False):
         alarms = [each for each in self.bbs.member.own_alarms if each.kind == "backup"]
-        assert all(each.is_warning for each in alarms)
+        assert all(each.is_warning != is_problem for each in alarms)
         return " ".join(each.what for each in alarms)
 
 
@@ -101,12 +101,14 @@ async def test_snapshots_give_way_to_a_filling_disk(site):
     await site.at(49.2)
     assert site.hours() == [26, 49]
     site.disk_bytes = 500 * MB
-    await site.at(49.3, 51)
+    await site.at(49.3, 50)
     assert site.hours() == []
     assert "cannot take a local snapshot" in site.warnings()
+    await site.at(51)
+    assert "cannot take a local snapshot" in site.warnings(is_problem=True)
     site.disk_bytes = 20_000 * MB
-    await site.at(52, 75)
-    assert (site.hours(), site.warnings()) == ([52, 75], "")
+    await site.at(51.1, 75)
+    assert (len(site.hours()), site.warnings()) == (2, "")
 
 
 async def test_a_running_member_frees_the_space_without_waiting_for_the_hour(site, monkeypatch):

@@ -1,14 +1,18 @@
 """Which cell gets which repository, and which volumes `status` reports as not covered."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryRequest as Open
 from diegod.models.backups.volumes import destination_id
+from diegod.models.definitions.features import NO_LOCAL_BACKUPS
 from diegod.models.errors import Reason
 from diegod.raftbbs.api.resources.volume_coverage import coverage, unrestorable
 from diegod.raftbbs.api.resources.volume_repositories import VolumeRepositoryService
 from diegod.raftbbs.api.resources.volumes import VolumeService
+from diegod.raftbbs.offsite.reporting import ResultAlarms
 from diegod.security.identity import Principal, Role
 from diegod.v1.backup_pb2 import BackupDestination
 from diegod.v1.record_pb2 import Cell, Volume
@@ -17,6 +21,7 @@ from tests.unit.raftbbs.bbs import ANN, C1, CLUSTER, refused, running
 
 DESTINATION = BackupDestination(address="/backups", password="of the cluster")
 C2, C3 = Principal(CLUSTER, Role.CELL, "c2"), Principal(CLUSTER, Role.CELL, "c3")
+MEMBER = Principal(CLUSTER, Role.BBS, "m1")
 LATER = 4_000_000_000
 
 
@@ -98,7 +103,7 @@ async def test_a_volume_whose_newest_backup_is_damaged_is_not_covered(bbs):
 
     def lines():
         with bbs.handle.state() as state:
-            return list(unrestorable(state))
+            return [each.text for each in unrestorable(state)]
 
     await back_up(bbs)
     for rejected in (report(domain="blog"), report(damaged="\x1b[2J")):
@@ -122,3 +127,47 @@ async def test_volumes_with_a_driver_get_no_local_backups(bbs):
     await bbs.done(ANN, create_volume=c.CreateVolume(volume=volume))
     listed = (await VolumeService(bbs.handle).list(ListVolumesRequest(), C1)).volumes
     assert [each.volume.name for each in listed if not each.gets_local_backups] == ["n"]
+
+
+async def test_a_cell_can_turn_local_backups_off(bbs):
+    row = Cell(cell_id="c2", features=[NO_LOCAL_BACKUPS])
+    await bbs.done(C2, register_cell=c.RegisterCell(cell=row))
+    listed = (await VolumeService(bbs.handle).list(ListVolumesRequest(), ANN)).volumes
+    assert [each.volume.name for each in listed if not each.gets_local_backups] == ["c2"]
+
+
+async def test_a_backup_is_a_problem_after_two_intervals_and_the_time_for_an_attempt(bbs):
+    clock = SimpleNamespace(wall=lambda: clock.now, monotonic=lambda: clock.now)
+    results = ResultAlarms(clock)
+
+    def verdicts(hours):
+        clock.now = LATER + hours * 3600
+        with bbs.handle.state() as state:
+            found = {each.subject: each.is_warning for each in results.find(state)}
+        names = {None: "none", True: "warning", False: "problem"}
+        return {names[found.get(each)] for each in ("repository/cluster", "volume/c1")}
+
+    async def attempt(hours, failure=""):
+        at = {"seconds": LATER + hours * 3600}
+        state = {"attempted_at": at, "failure": failure}
+        state["verified_backup_at"] = {"seconds": LATER} if failure else at
+        report = c.ReportBackup(address=DESTINATION.address, state=state)
+        await bbs.done(MEMBER, report_backup=report)
+        if failure:
+            backup = {"attempted_at": at, "problem": failure}
+            report = c.ReportVolumeBackup(name="c1", folder_id="f", backup=backup)
+            await bbs.done(C1, report_volume_backup=report)
+        else:
+            await back_up(bbs, at["seconds"])
+
+    await attempt(0)
+    assert verdicts(7) == {"none"}
+    await attempt(11, "it is gone")
+    assert verdicts(11) == {"warning"}
+    assert verdicts(100) == {"warning"}  # the machines were off
+    await attempt(100, "it is gone")
+    assert verdicts(100) == {"problem"}
+    await attempt(101)
+    assert verdicts(101) == {"none"}
+    assert verdicts(200) == {"warning"}
+    assert verdicts(201.1) == {"problem"}  # the attempt hangs
