@@ -26,6 +26,6 @@ INTERFACE_VERSION = 1
 #: modes and memory overhead. It also gave strategies and filters parameters and measurements.
 #: Version 1.12 added `database` and `diegod.database_tools.api`.
 #: Version 1.13 added `Capabilities.shared_file_locks`, `EngineTools.import_databases` and
-#: `SampleStatements.session_client`. It also added `ContainerOptions.discard_output` and
-#: `CopiesDirectories`.
+#: `SampleStatements.session_client`. It also added `ContainerOptions.discard_output`,
+#: `CopiesDirectories` and `DatabaseEngine.termination_arguments`.
 INTERFACE_MINOR = 13

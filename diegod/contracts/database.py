@@ -69,6 +69,8 @@ class DatabaseEngine:
 
     console: tuple[str, ...]  # the command of `db shell`. It runs as the user nobody
     console_password_variable: str = ""  # empty: the console needs no password
+    #: The console's arguments that close the session {pid}. Since interface version 1.13.
+    termination_arguments: tuple[str, ...] = ()
     export_command: tuple[str, ...] = ()  # writes a dump to standard output. Empty: no `db export`
     omitted_databases: OmittedDatabases | None = None
     can_import: bool = False

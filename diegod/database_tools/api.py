@@ -71,7 +71,11 @@ class EngineTools(Protocol):
         """Return whether the started server is ready. An error means that it is not."""
 
     def measure(self) -> dict[str, Any]:
-        """Return fields of a `DatabaseReport`, such as data_bytes and activity, every 30 s."""
+        """Return fields of a `DatabaseReport`, such as data_bytes and activity, every 30 s.
+
+        An error, or `is_read_only`, makes the cluster unhealthy. To report locks, set
+        `lock_waiters` and `sessions` in `activity`. diegod derives `blocker` and `blocked_s`.
+        """
 
     def set_roles(self, passwords: Mapping[str, str]) -> None:
         """Create these roles in the running server, or change their passwords."""

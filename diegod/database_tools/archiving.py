@@ -41,7 +41,7 @@ _FIRST_BACKUP_WAIT_S = 30
 def measure() -> dict[str, Any]:
     """Return a `RecoveryReport`, without a request to the repository."""
     report = _stored(STATE_FILE) | _stored(TRIAL_FILE)
-    report.pop("damaged", None)
+    report["has_damaged_backup"] = bool(report.pop("damaged", None))
     error = wal_queue.push_error() or report.get("archive_error") or wal_queue.lag_error()
     own = {"repository": pgbackrest.own_address(), "is_unchecked": "windows" not in report}
     return report | own | {"archive_error": error}
@@ -49,6 +49,11 @@ def measure() -> dict[str, Any]:
 
 def damaged_backups(volume: str = VOLUME) -> set[str]:
     return set(_stored(f"{volume}/{Path(TRIAL_FILE).name}").get("damaged", ()))
+
+
+def trial_passed_at() -> str | None:
+    trial = _stored(TRIAL_FILE)
+    return trial.get("trial_passed_at" if trial.get("trial_error") else "trial_at")
 
 
 def _stored(path: str) -> dict[str, Any]:

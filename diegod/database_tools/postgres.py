@@ -21,6 +21,7 @@ from diegod.database_tools.extensions import create_extensions
 from diegod.database_tools.guest_locks import remove_abandoned_guests
 from diegod.database_tools.layout import (
     CONVERTING_FILE,
+    DATABASE,
     IMPORT_DATABASES,
     IMPORT_LOCK,
     MEMBER_FILE,
@@ -43,6 +44,14 @@ STOP_SIGNAL: int = signal.SIGINT
 PID_FILE = Path(PGDATA, "postmaster.pid")
 #: From then on, the data of a drill differs from the archive of its original.
 _DRILL_MARKER = f"{VOLUME}/drill-started"
+#: A setting of the apps' database overrides that of the server.
+_IS_READ_ONLY = f"""
+select coalesce((
+    select split_part(entry, '=', 2) from pg_db_role_setting, unnest(setconfig) as entry
+    where setrole = 0 and setdatabase = (select oid from pg_database where datname = '{DATABASE}')
+        and split_part(entry, '=', 1) = name
+), reset_val)::bool from pg_settings where name = 'default_transaction_read_only'
+"""
 measure_activity, repair = postgres_activity.measure, disk_reserve.release
 
 
@@ -155,6 +164,7 @@ def measure() -> dict[str, Any]:
     return {
         "data_bytes": int(query(sizes) or 0),
         "disk_needed_bytes": disk_reserve.needed_bytes(),
+        "is_read_only": query(_IS_READ_ONLY) == "t",
         "recovery": archiving.measure(),
         "unrecorded_settings": " ".join(sorted(postgres_overrides.unrecorded())),
     }

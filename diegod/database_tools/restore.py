@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from diegod.database_tools import pgbackrest, restore_checks, system, takeover
 from diegod.database_tools.archive import TIMELINE_SEGMENTS, ArchiveContents, BaseBackup
-from diegod.database_tools.archiving import TRIAL_FILE, damaged_backups
+from diegod.database_tools.archiving import TRIAL_FILE, damaged_backups, trial_passed_at
 from diegod.database_tools.data_format import claim_volume
 from diegod.database_tools.disk_space import DiskSpaceError, require_space
 from diegod.database_tools.last_commit import last_commit_target
@@ -189,7 +189,8 @@ def _trial() -> None:
                 damaged.add(backup.full_label)
     shutil.rmtree(directory, ignore_errors=True)
     result = {"trial_at": timestamp(system.now()), "trial_error": failure, "damaged": [*damaged]}
-    system.write_file(TRIAL_FILE, json.dumps({"repository": pgbackrest.own_address(), **result}))
+    earlier = {"repository": pgbackrest.own_address(), "trial_passed_at": trial_passed_at()}
+    system.write_file(TRIAL_FILE, json.dumps(earlier | result))
     if failure:
         raise DatabaseToolError(failure)
 

@@ -10,11 +10,13 @@ from pathlib import Path
 from threading import Event, Thread
 
 from diegod.database_tools import layout, memory_kills, system
+from diegod.database_tools.blockers import BlockerTracker
 from diegod.database_tools.configuration import stored_passwords
 from diegod.database_tools.data_format import claim_volume
 from diegod.database_tools.engine import EngineModule, load_engine
 
 _REPORT_EVERY_S = 30
+_BLOCKERS = BlockerTracker()
 
 
 def main() -> int:
@@ -44,8 +46,8 @@ def _serve(engine: EngineModule, stopping: Event) -> int:
             system.sleep(0.2)
         if server.poll() is None:
             engine.set_up(stored_passwords())
-            _report(engine)
-            Thread(target=_keep_reporting, args=(engine,), daemon=True).start()
+            _report(engine, stopping)
+            Thread(target=_keep_reporting, args=(engine, stopping), daemon=True).start()
             Path(layout.READY_FILE).touch()
         return server.wait()
     finally:
@@ -53,15 +55,17 @@ def _serve(engine: EngineModule, stopping: Event) -> int:
         server.wait()
 
 
-def _keep_reporting(engine: EngineModule) -> None:
+def _keep_reporting(engine: EngineModule, stopping: Event) -> None:
     while True:
         system.sleep(_REPORT_EVERY_S)
-        _report(engine)
+        _report(engine, stopping)
 
 
-def _report(engine: EngineModule) -> None:
+def _report(engine: EngineModule, stopping: Event) -> None:
     try:
-        _write_report(measure(engine))
+        report = measure(engine)
+        if not stopping.is_set():  # a server that shuts down rejects queries, which is no fault
+            _write_report(report)
     except Exception:  # the server must continue, and an old report raises an alarm
         system.log(f"cannot write the report: {traceback.format_exc()}")
 
@@ -77,6 +81,8 @@ def measure(engine: EngineModule) -> dict[str, object]:
         measured = {"server_error": str(error)}
     with suppress(system.DatabaseToolError):  # a lasting failure is in `server_error`
         measured["activity"] = engine.measure_activity()
+    if activity := measured.get("activity"):
+        activity |= _BLOCKERS.measure(activity, system.monotonic())
     return {"checked_at": system.timestamp(system.now()), **measured, **memory_kills.measure()}
 
 

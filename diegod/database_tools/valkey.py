@@ -1,5 +1,6 @@
 """Implements `engine.EngineModule` for Valkey."""
 
+import shutil
 import signal
 from collections.abc import Mapping
 from pathlib import Path
@@ -9,7 +10,13 @@ from typing import Any
 from diegod.database_tools import system, valkey_damage, valkey_overrides
 from diegod.database_tools.configuration import listed_settings, stored_passwords
 from diegod.database_tools.guest_locks import remove_abandoned_guests
-from diegod.database_tools.layout import READY_FILE, RUNTIME, VALKEY_DIRECTORY, max_memory_mb
+from diegod.database_tools.layout import (
+    FULL_DISK_BYTES,
+    READY_FILE,
+    RUNTIME,
+    VALKEY_DIRECTORY,
+    max_memory_mb,
+)
 from diegod.database_tools.valkey_cli import call
 from diegod.database_tools.valkey_connections import HeldConnection
 from diegod.database_tools.valkey_roles import access_rule, remove_role
@@ -56,6 +63,10 @@ def set_up(passwords: Mapping[str, str]) -> None:
     """
     valkey_overrides.remember_settings()
     Thread(target=_HELD.keep_admitting, daemon=True).start()
+    _rewrite()
+
+
+def _rewrite() -> None:
     try:
         call("BGREWRITEAOF")
     except system.DatabaseToolError as error:  # the report has it, and reads must still work
@@ -66,15 +77,30 @@ def _info() -> dict[str, str]:
     return dict(line.partition(":")[::2] for line in call("INFO").splitlines())
 
 
+def _is_at_data_limit() -> bool:
+    """Send a write that changes nothing. Raises DatabaseToolError if it fails for another cause."""
+    try:
+        call("SETRANGE", "diegod:write-check", "0", "")
+    except system.DatabaseToolError as error:
+        if str(error).split()[0] != "OOM":  # the error's code
+            raise
+        return True
+    return False
+
+
 def measure() -> dict[str, Any]:
     remove_abandoned_guests(remove_role)
-    info = _info()
-    if {info["aof_last_write_status"], info["aof_last_bgrewrite_status"]} != {"ok"}:
-        raise system.DatabaseToolError("it cannot write its append-only file")
+    is_full, info = _is_at_data_limit(), _info()
     used, limit = int(info["used_memory"]), int(info["maxmemory"])
-    rejects_writes = limit and info["maxmemory_policy"] == "noeviction"
+    cannot_rewrite = info["aof_last_bgrewrite_status"] != "ok"
+    # Valkey does not repeat it, and exits if a new attempt leaves no space for a write.
+    has_space = shutil.disk_usage(VALKEY_DIRECTORY).free > used + FULL_DISK_BYTES
+    if cannot_rewrite and has_space and info["aof_rewrite_in_progress"] == "0":
+        _rewrite()
+    percent = 100 * used // limit if limit and info["maxmemory_policy"] == "noeviction" else 0
     return {
         "data_bytes": used,
-        "memory_percent": 100 * used // limit if rejects_writes else 0,
+        "memory_percent": max(percent, 100 if is_full else 0),
+        "cannot_rewrite": cannot_rewrite,
         "unrecorded_settings": " ".join(sorted(valkey_overrides.unrecorded())),
     }

@@ -8,6 +8,7 @@ from diegod.database_tools.layout import CONSOLE_ROLE, DATABASE
 from diegod.database_tools.row_security import UNENFORCED_TABLES
 from diegod.database_tools.session_options import SUPERUSER_ENV
 from diegod.database_tools.setting_rules import patroni_objection, postgres_objection
+from diegod.models.databases.servers import tool_command
 from diegod.specs.databases.engine import ManagedEngine
 
 _MAJOR = "17"
@@ -111,6 +112,8 @@ POSTGRES = ManagedEngine(
     variable="DATABASE_URL",
     url="postgresql://{role}:{password}@{address}/" + DATABASE,
     console=("env", f"PGUSER={CONSOLE_ROLE}", f"PGDATABASE={DATABASE}", _CAN_WRITE, "psql"),
+    termination_arguments=("-c", "select pg_terminate_backend({pid})"),
+    queries_command=tool_command("postgres_activity"),
     export_command=(*_PG_DUMP, DATABASE),
     export_diagnosis=_as_superuser("psql", "-XAt", f"-c{_EXPORT_NEEDS}"),
     omitted_databases=OmittedDatabases(_LIST, (DATABASE,), _PG_DUMP),

@@ -4,14 +4,15 @@ Commands are built only from the cluster's records, because a container writes t
 """
 
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from diegod.database_tools.layout import DAMAGED_DIRECTORY, REPAIR_VARIABLE
+from diegod.database_tools.layout import DAMAGED_DIRECTORY, FULL_DISK_BYTES, REPAIR_VARIABLE
+from diegod.models.backups.thinning import DAY_S
 from diegod.models.cluster.disk_reserves import warning_bytes
 from diegod.models.quantities import age, amount
-from diegod.models.timestamps import seconds
+from diegod.models.timestamps import NS_PER_S, seconds, stamp
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.database_pb2 import (
     ActivityReport,
@@ -32,12 +33,18 @@ _MEMBER_STALE_AFTER_S = 20.0
 #: Commits wait for up to 12 s when a standby is lost.
 _COMMIT_WAIT_S_MAX = 15
 #: The trial restore runs weekly.
-TRIAL_OVERDUE_S = 9 * 86_400.0
-_MEMORY_PERCENT_MAX = 80
-_MEMORY_KILL_SHOWN_S = 86_400.0
+TRIAL_OVERDUE_S = 9 * DAY_S
+#: The second weekly trial comes after this time, however long each one takes.
+_TRIALS_FAILING_S = 13 * DAY_S
+#: Base backups are daily.
+_BACKUPS_FAILING_S = 2 * DAY_S
+_BLOCKED_S_MAX = 60
+#: The buffers of a write count towards the limit, so Valkey rejects it just below 100%.
+_MEMORY_PERCENT_MAX, _MEMORY_PERCENT_FULL = 80, 99
+_MEMORY_KILL_SHOWN_S = DAY_S
 _CONNECTIONS_PERCENT_MAX = 95
 #: Autovacuum starts at 200 or 400 million, and PostgreSQL rejects writes at 2,144 million.
-_ID_AGE_MAX = 1_000_000_000
+_ID_AGE_MAX, _ID_AGE_REJECTED = 1_000_000_000, 2_144_000_000
 #: A new primary must list the repository again, and a first backup takes some time.
 _FIRST_BACKUP_S = 900.0
 
@@ -62,13 +69,12 @@ class DatabaseAlarmKind(StrEnum):
     DAMAGE = "database_damage"
     COMMITS = "database_commits"
     SLOW_STANDBY = "database_slow_standby"
+    LOCK = "database_lock"
 
 
-#: New writes could be lost or blocked, so these change the health verdict.
-_PROBLEMS = (
-    *(DatabaseAlarmKind.ARCHIVE, DatabaseAlarmKind.GAP, DatabaseAlarmKind.FAILOVER),
-    *(DatabaseAlarmKind.NO_BACKUP, DatabaseAlarmKind.READ_ONLY, DatabaseAlarmKind.DAMAGE),
-    *(DatabaseAlarmKind.COMMITS, DatabaseAlarmKind.SLOW_STANDBY),
+_REJECTING_KINDS = (
+    *(DatabaseAlarmKind.SERVER, DatabaseAlarmKind.READ_ONLY, DatabaseAlarmKind.DISK),
+    *(DatabaseAlarmKind.MEMORY, DatabaseAlarmKind.WRAPAROUND),
 )
 
 
@@ -111,6 +117,7 @@ def database_status(
         alarms += _of_connections(server, report.activity)
     if server.is_ready:
         alarms += _of_server(server, report)
+        alarms += _of_lock(server, report) if is_current else ()
         alarms += _of_recovery(server, report.recovery, now) if report.HasField("recovery") else ()
         if is_current:  # a former primary can be unable to replace its report
             alarms += _of_commits(server, report.replication)
@@ -118,20 +125,31 @@ def database_status(
             what = f"could not fail over now: {report.replication.failover_obstacle}"
             fix = "start or uncordon the machines of its members, and check its logs"
             alarms.append(Alarm(kind=DatabaseAlarmKind.FAILOVER, what=what, fix=fix, command=logs))
+            alarms[-1].since.FromSeconds(int(now - degraded_s))
         if not is_current and watched_s > STALE_AFTER_S:
-            alarms.append(_of_silence(server))
+            alarms.append(_of_silence(server, max(now - watched_s, seconds(report.checked_at))))
     elif report.HasField("damage"):
         alarms.append(_of_damage(server, report.damage))
     elif watched_s > SLOW_START_S:
         what = f"has been starting for {age(watched_s)}"
         fix = "check whether it is still recovering"
         alarms.append(Alarm(kind=DatabaseAlarmKind.SERVER, what=what, fix=fix, command=logs))
+        alarms[-1].since.FromSeconds(int(now - watched_s))
+        alarms[-1].is_warning = server.member is not None  # it can be copying the primary
     for each in alarms:
         each.domain, each.about = server.domain, f"{server.domain}/{server.name}"
         member = "" if server.member is None else f" (member {server.member})"
         each.what = f"database {each.about}{member} {each.what}"
-        each.is_warning = each.kind not in _PROBLEMS
+        each.subject = f"database/{each.about}"
     return DatabaseStatus(report=report if is_current else None, alarms=alarms)
+
+
+def rejects_writes(alarms: Iterable[Alarm]) -> bool:
+    return any(each.kind in _REJECTING_KINDS and not each.is_warning for each in alarms)
+
+
+def is_disk_full(report: DatabaseReport) -> bool:
+    return report.disk_free_bytes < min(FULL_DISK_BYTES, report.disk_total_bytes)
 
 
 def has_complete_archive(report: DatabaseReport, now: float) -> bool:
@@ -146,13 +164,34 @@ def is_fresh(report: DatabaseReport, now: float) -> bool:
     return abs(now - seconds(report.checked_at)) <= limit_s
 
 
-def _of_silence(server: DatabaseServer) -> Alarm:
+def _of_silence(server: DatabaseServer, since: float) -> Alarm:
+    """A silent member is a warning, because the others replace it or report that they cannot."""
     what = "has stopped reporting, so its state and its backups are unknown"
-    fix, verb = "check its logs and its disk, then restart it", "lrp restart"
+    fix, verb = "check its logs and its disk. If its processes hang, restart it", "lrp restart"
     if server.member is not None:
         what, verb = "has stopped reporting", "logs"
         fix = "check its logs and its disk. It recovers automatically when its machine does"
-    return Alarm(kind=DatabaseAlarmKind.REPORT, what=what, fix=fix, command=server.command(verb))
+    alarm = Alarm(kind=DatabaseAlarmKind.REPORT, what=what, fix=fix, command=server.command(verb))
+    alarm.is_warning = server.member is not None
+    alarm.since.FromSeconds(int(since))
+    return alarm
+
+
+def _of_lock(server: DatabaseServer, report: DatabaseReport) -> Iterator[Alarm]:
+    activity, blocker = report.activity, report.activity.blocker
+    if activity.blocked_s >= _BLOCKED_S_MAX:
+        facts = ", ".join(filter(None, (blocker.role and f"role {blocker.role}", blocker.state)))
+        holder = f"session {blocker.pid} ({facts})" if blocker.pid else "an unknown session"
+        count = activity.lock_waiters
+        alarm = Alarm(
+            kind=DatabaseAlarmKind.LOCK,
+            what=f"has had queries blocked for {age(activity.blocked_s)} by a lock of {holder}. "
+            f"{count} {'query is' if count == 1 else 'queries are'} waiting",
+            fix="let that session finish, or terminate it. `db show` prints the command for that",
+            command=server.command("db show"),
+        )
+        alarm.since.FromSeconds(max(0, report.checked_at.seconds - activity.blocked_s))
+        yield alarm
 
 
 def _of_commits(server: DatabaseServer, replication: ReplicationReport) -> Iterator[Alarm]:
@@ -174,13 +213,21 @@ def _of_commits(server: DatabaseServer, replication: ReplicationReport) -> Itera
             )
 
 
+def _is_stopped_by_disk(server: DatabaseServer, report: DatabaseReport) -> bool:
+    """A member hands over instead, and the primary reports that it could not fail over."""
+    return server.member is None and is_disk_full(report)
+
+
 def _of_disk(server: DatabaseServer, report: DatabaseReport) -> Iterator[Alarm]:
     free, total = report.disk_free_bytes, report.disk_total_bytes
     if free < warning_bytes(total):
         index = f" --index {server.member}" if server.member else ""
+        is_full = _is_stopped_by_disk(server, report)
+        effect = "That is too little for writes" if is_full else "A full disk stops it"
         yield Alarm(
             kind=DatabaseAlarmKind.DISK,
-            what=f"has {amount(free)} of {amount(total)} free on its disk. A full disk stops it",
+            what=f"has {amount(free)} of {amount(total)} free on its disk. {effect}",
+            is_warning=not is_full,
             fix="free or add disk space on its cell, or move it with "
             f"`diegod volume move {server.volume} CELL{index}`",
         )
@@ -202,7 +249,13 @@ def _of_memory_kill(server: DatabaseServer, now: float) -> Iterator[Alarm]:
             f"killed at its limit of {server.memory_mb} MB",
             fix="use fewer connections or smaller queries, or give it more memory",
             command=server.command("db update", "-m", str(2 * server.memory_mb)),
+            is_warning=True,
+            since=stamp(int(server.memory_killed_at) * NS_PER_S),
         )
+
+
+def _has_no_connection_left(activity: ActivityReport) -> bool:
+    return 0 < activity.connections_max <= activity.connections
 
 
 def _of_connections(server: DatabaseServer, activity: ActivityReport) -> Iterator[Alarm]:
@@ -213,6 +266,7 @@ def _of_connections(server: DatabaseServer, activity: ActivityReport) -> Iterato
             kind=DatabaseAlarmKind.CONNECTIONS,
             what=f"uses {used} of {limit} connections, and rejects apps at that limit{cause}",
             fix="make the apps' connection pools smaller, or restart an app that leaks connections",
+            is_warning=not _has_no_connection_left(activity),
             command=server.command("db show"),
         )
 
@@ -228,6 +282,7 @@ def _of_id_age(server: DatabaseServer, activity: ActivityReport) -> Iterator[Ala
             what=f"has a {kind} ID age of {oldest // 10**6} million, and rejects writes at 2144",
             fix="finish its longest transaction, drop unused replication slots, then vacuum it",
             command=shlex.join(vacuum),
+            is_warning=oldest < _ID_AGE_REJECTED,
         )
 
 
@@ -246,19 +301,39 @@ def _of_damage(server: DatabaseServer, damage: LogDamage) -> Alarm:
 
 
 def _of_server(server: DatabaseServer, report: DatabaseReport) -> Iterator[Alarm]:
-    if report.server_error:
+    # A full disk and the connection limit have their own alarms, with better fixes.
+    is_explained = _is_stopped_by_disk(server, report) or _has_no_connection_left(report.activity)
+    if report.server_error and not is_explained:
         yield Alarm(
             kind=DatabaseAlarmKind.SERVER,
             what=f"does not work: {report.server_error}",
-            fix="check its logs, remove the cause, then restart it",
-            command=server.command("lrp restart"),
+            fix="remove the cause. Restart it only if the alarm then stays for a minute",
+            command=server.command("logs"),
         )
-    if report.memory_percent >= _MEMORY_PERCENT_MAX:
+    elif report.cannot_rewrite:
+        yield Alarm(
+            kind=DatabaseAlarmKind.SERVER,
+            what="cannot rewrite its append-only file, which therefore grows",
+            fix="free disk space, or remove the cause that its logs name. It retries automatically",
+            command=server.command("logs"),
+            is_warning=True,
+        )
+    if report.is_read_only and not report.disk_needed_bytes:
+        yield Alarm(
+            kind=DatabaseAlarmKind.READ_ONLY,
+            what="has a setting that makes it read-only, so it rejects the writes of apps",
+            fix="reset that setting, such as default_transaction_read_only, where it was set",
+            command=server.command("db shell"),
+        )
+    if (percent := report.memory_percent) >= _MEMORY_PERCENT_MAX:
+        is_full = percent >= _MEMORY_PERCENT_FULL
+        limit = "has reached" if is_full else f"uses {percent}% of"
         yield Alarm(
             kind=DatabaseAlarmKind.MEMORY,
-            what=f"uses {report.memory_percent}% of its data limit, and rejects writes at 100%",
+            what=f"{limit} its data limit, and rejects writes{'' if is_full else ' at 100%'}",
             fix="delete keys, or give it more memory",
             command=server.command("db update", "-m", str(2 * server.memory_mb)),
+            is_warning=not is_full,
         )
 
 
@@ -277,20 +352,35 @@ def _of_recovery(server: DatabaseServer, recovery: RecoveryReport, now: float) -
         yield Alarm(kind=DatabaseAlarmKind.GAP, what=what, fix=fix)
     if recovery.backup_error:
         what = f"could not take a base backup: {recovery.backup_error}"
-        yield Alarm(kind=DatabaseAlarmKind.BACKUP, what=what, fix=repair)
+        alarm = Alarm(kind=DatabaseAlarmKind.BACKUP, what=what, fix=repair, is_warning=True)
+        if (last := seconds(recovery.last_backup_at)) and now - last >= _BACKUPS_FAILING_S:
+            alarm.is_warning = False
+            alarm.since.FromSeconds(int(last + DAY_S))
+        yield alarm
     created_at = seconds(recovery.created_at)
     is_overdue = recovery.backup_error or (created_at and now - created_at > _FIRST_BACKUP_S)
     if is_overdue and not (recovery.last_backup_at.seconds or recovery.archive_error):
         what = "has no base backup in its repository, so nothing can be restored from it"
         fix = "resolve its other alarms, or wait for the backup that is in progress"
         yield Alarm(kind=DatabaseAlarmKind.NO_BACKUP, what=what, fix=fix)
+    yield from _of_trial(server, recovery, now)
+
+
+def _of_trial(server: DatabaseServer, recovery: RecoveryReport, now: float) -> Iterator[Alarm]:
+    created_at = seconds(recovery.created_at)
     last = max(seconds(recovery.trial_at), created_at)
     trial = f"diegod task dispatch {server.trial_schedule} --wait"
     if recovery.trial_error:
         what = f"failed its trial restore: {recovery.trial_error}"
         fix = "remove the cause, then repeat the trial"
-        yield Alarm(kind=DatabaseAlarmKind.TRIAL, what=what, fix=fix, command=trial)
+        failing_s = last - max(seconds(recovery.trial_passed_at), created_at)
+        alarm = Alarm(kind=DatabaseAlarmKind.TRIAL, what=what, fix=fix, command=trial)
+        alarm.is_warning = failing_s < _TRIALS_FAILING_S and not recovery.has_damaged_backup
+        alarm.since.FromSeconds(int(last))
+        yield alarm
     elif server.trial_schedule and last and now - last > TRIAL_OVERDUE_S:
         what = f"has had no trial restore for {age(now - last)}"
         fix = f"start one. If its schedule was removed, first run `{server.command('db update')}`"
-        yield Alarm(kind=DatabaseAlarmKind.TRIAL, what=what, fix=fix, command=trial)
+        yield Alarm(
+            kind=DatabaseAlarmKind.TRIAL, what=what, fix=fix, command=trial, is_warning=True
+        )

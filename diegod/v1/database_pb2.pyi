@@ -1306,6 +1306,8 @@ class DatabaseReport(_message.Message):
     MEMORY_KILLED_AT_FIELD_NUMBER: _builtins.int
     DISK_NEEDED_BYTES_FIELD_NUMBER: _builtins.int
     DAMAGE_FIELD_NUMBER: _builtins.int
+    IS_READ_ONLY_FIELD_NUMBER: _builtins.int
+    CANNOT_REWRITE_FIELD_NUMBER: _builtins.int
     server_error: _builtins.str
     """Why the server does not answer queries, or cannot store writes. Empty: it works"""
     data_bytes: _builtins.int
@@ -1320,6 +1322,10 @@ class DatabaseReport(_message.Message):
     """The names of settings that were changed without `db update --set`, with spaces between them"""
     disk_needed_bytes: _builtins.int
     """Not 0: its disk was full, and apps cannot write until this much more is free"""
+    is_read_only: _builtins.bool
+    """A setting of the server makes it reject the writes of apps"""
+    cannot_rewrite: _builtins.bool
+    """For Valkey: the last rewrite of its append-only file failed. Writes still succeed"""
     @_builtins.property
     def checked_at(self) -> _timestamp_pb2.Timestamp: ...
     @_builtins.property
@@ -1358,10 +1364,12 @@ class DatabaseReport(_message.Message):
         memory_killed_at: _timestamp_pb2.Timestamp | None = ...,
         disk_needed_bytes: _builtins.int = ...,
         damage: Global___LogDamage | None = ...,
+        is_read_only: _builtins.bool = ...,
+        cannot_rewrite: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["activity", b"activity", "checked_at", b"checked_at", "damage", b"damage", "memory_killed_at", b"memory_killed_at", "recovery", b"recovery", "replication", b"replication"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["activity", b"activity", "checked_at", b"checked_at", "damage", b"damage", "data_bytes", b"data_bytes", "disk_free_bytes", b"disk_free_bytes", "disk_needed_bytes", b"disk_needed_bytes", "disk_total_bytes", b"disk_total_bytes", "memory_killed_at", b"memory_killed_at", "memory_percent", b"memory_percent", "recovery", b"recovery", "replication", b"replication", "server_error", b"server_error", "unrecorded_settings", b"unrecorded_settings"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["activity", b"activity", "cannot_rewrite", b"cannot_rewrite", "checked_at", b"checked_at", "damage", b"damage", "data_bytes", b"data_bytes", "disk_free_bytes", b"disk_free_bytes", "disk_needed_bytes", b"disk_needed_bytes", "disk_total_bytes", b"disk_total_bytes", "is_read_only", b"is_read_only", "memory_killed_at", b"memory_killed_at", "memory_percent", b"memory_percent", "recovery", b"recovery", "replication", b"replication", "server_error", b"server_error", "unrecorded_settings", b"unrecorded_settings"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1380,19 +1388,30 @@ class ActivityReport(_message.Message):
     SESSIONS_FIELD_NUMBER: _builtins.int
     TRANSACTION_ID_AGE_FIELD_NUMBER: _builtins.int
     MULTIXACT_AGE_FIELD_NUMBER: _builtins.int
+    LOCK_WAITERS_FIELD_NUMBER: _builtins.int
+    BLOCKER_FIELD_NUMBER: _builtins.int
+    BLOCKED_S_FIELD_NUMBER: _builtins.int
     connections: _builtins.int
     connections_max: _builtins.int
     """Without those that are reserved for `db shell` and the superuser"""
     busiest_role: _builtins.str
-    """For PostgreSQL: the role with the most connections"""
+    """The role with the most connections"""
     busiest_role_connections: _builtins.int
     transaction_id_age: _builtins.int
     """Of the oldest row that is not frozen. PostgreSQL rejects writes near 2^31"""
     multixact_age: _builtins.int
     """The same for the IDs of shared row locks"""
+    lock_waiters: _builtins.int
+    """The sessions that have waited over 1 s for a lock, except for advisory locks. Unset: unknown"""
+    blocked_s: _builtins.int
+    """That time. It continues while one wait times out and the next one starts"""
     @_builtins.property
     def sessions(self) -> _containers.RepeatedCompositeFieldContainer[Global___SessionReport]:
         """The longest transaction, the longest waits for locks, and their blockers. The oldest transaction is first"""
+
+    @_builtins.property
+    def blocker(self) -> Global___SessionReport:
+        """The session that has blocked those for the longest time. Its `pid` is 0 if it is unknown"""
 
     def __init__(
         self,
@@ -1404,12 +1423,17 @@ class ActivityReport(_message.Message):
         sessions: _abc.Iterable[Global___SessionReport] | None = ...,
         transaction_id_age: _builtins.int = ...,
         multixact_age: _builtins.int = ...,
+        lock_waiters: _builtins.int | None = ...,
+        blocker: Global___SessionReport | None = ...,
+        blocked_s: _builtins.int = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_lock_waiters", b"_lock_waiters", "blocker", b"blocker", "lock_waiters", b"lock_waiters"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["busiest_role", b"busiest_role", "busiest_role_connections", b"busiest_role_connections", "connections", b"connections", "connections_max", b"connections_max", "multixact_age", b"multixact_age", "sessions", b"sessions", "transaction_id_age", b"transaction_id_age"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_lock_waiters", b"_lock_waiters", "blocked_s", b"blocked_s", "blocker", b"blocker", "busiest_role", b"busiest_role", "busiest_role_connections", b"busiest_role_connections", "connections", b"connections", "connections_max", b"connections_max", "lock_waiters", b"lock_waiters", "multixact_age", b"multixact_age", "sessions", b"sessions", "transaction_id_age", b"transaction_id_age"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__lock_waiters: _TypeAlias = _typing.Literal["lock_waiters"]  # noqa: Y015
+    _WhichOneofArgType__lock_waiters: _TypeAlias = _typing.Literal["_lock_waiters", b"_lock_waiters"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__lock_waiters) -> _WhichOneofReturnType__lock_waiters | None: ...
 
 Global___ActivityReport: _TypeAlias = ActivityReport  # noqa: Y015
 
@@ -1581,6 +1605,8 @@ class RecoveryReport(_message.Message):
     TRIAL_ERROR_FIELD_NUMBER: _builtins.int
     CREATED_AT_FIELD_NUMBER: _builtins.int
     IS_UNCHECKED_FIELD_NUMBER: _builtins.int
+    TRIAL_PASSED_AT_FIELD_NUMBER: _builtins.int
+    HAS_DAMAGED_BACKUP_FIELD_NUMBER: _builtins.int
     repository: _builtins.str
     """Its address, without credentials. Empty: it is in the database's volume"""
     backup_error: _builtins.str
@@ -1593,6 +1619,8 @@ class RecoveryReport(_message.Message):
     """Why it failed, or could not run"""
     is_unchecked: _builtins.bool
     """The server has not listed the repository yet, so `windows` is unknown"""
+    has_damaged_backup: _builtins.bool
+    """A trial restore has found that a base backup cannot be restored"""
     @_builtins.property
     def windows(self) -> _containers.RepeatedCompositeFieldContainer[Global___RecoveryWindow]:
         """The periods for which it has a base backup and all WAL, oldest first"""
@@ -1609,6 +1637,10 @@ class RecoveryReport(_message.Message):
     def created_at(self) -> _timestamp_pb2.Timestamp:
         """When the database started to use this repository"""
 
+    @_builtins.property
+    def trial_passed_at(self) -> _timestamp_pb2.Timestamp:
+        """With `trial_error`: when a trial restore last passed"""
+
     def __init__(
         self,
         *,
@@ -1622,10 +1654,12 @@ class RecoveryReport(_message.Message):
         trial_error: _builtins.str = ...,
         created_at: _timestamp_pb2.Timestamp | None = ...,
         is_unchecked: _builtins.bool = ...,
+        trial_passed_at: _timestamp_pb2.Timestamp | None = ...,
+        has_damaged_backup: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "last_backup_at", b"last_backup_at", "trial_at", b"trial_at"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "last_backup_at", b"last_backup_at", "trial_at", b"trial_at", "trial_passed_at", b"trial_passed_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["archive_error", b"archive_error", "backup_error", b"backup_error", "created_at", b"created_at", "has_open_gap", b"has_open_gap", "is_unchecked", b"is_unchecked", "last_backup_at", b"last_backup_at", "repository", b"repository", "trial_at", b"trial_at", "trial_error", b"trial_error", "windows", b"windows"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["archive_error", b"archive_error", "backup_error", b"backup_error", "created_at", b"created_at", "has_damaged_backup", b"has_damaged_backup", "has_open_gap", b"has_open_gap", "is_unchecked", b"is_unchecked", "last_backup_at", b"last_backup_at", "repository", b"repository", "trial_at", b"trial_at", "trial_error", b"trial_error", "trial_passed_at", b"trial_passed_at", "windows", b"windows"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -6,7 +6,7 @@ from datetime import datetime
 from diegod.deploy.databases.sessions import (
     root_blockers,
     session_text,
-    termination_arguments,
+    termination_hint,
     wait_texts,
 )
 from diegod.deploy.databases.summary import DatabaseState, DatabaseSummary, LocalBackupRange
@@ -139,8 +139,8 @@ def _session_fields(row: DatabaseSummary) -> Iterator[tuple[str, str]]:
     longest = next((each for each in row.sessions if each.transaction_s), None)
     yield "longest transaction", session_text(longest) if longest else "under 1s"
     for each in root_blockers(row.sessions):
-        command = f"{_command(row, 'db shell')} {termination_arguments(each)}"
-        yield "blocker", f"{session_text(each)}. To terminate it: {command}"
+        hint = termination_hint(_command(row, "db shell"), each)
+        yield "blocker", ". ".join(filter(None, (session_text(each), hint)))
     for text in wait_texts(row.sessions):
         yield "blocked", text
     for each in row.sessions:

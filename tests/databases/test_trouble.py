@@ -1,8 +1,11 @@
 """Exhausted connections, locks, memory kills, a full disk and a damaged file each have a name."""
 
 import json
+import re
+import shlex
 import shutil
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
+from subprocess import PIPE
 
 import pytest
 
@@ -61,6 +64,45 @@ def await_gone(db, kind):
     until(f"the end of the alarm {kind}", lambda: kind not in alarms(db), WITHIN_S)
 
 
+def await_problem(db, kind):
+    def problem():
+        alarm = alarms(db).get(kind)
+        return alarm and not alarm["is_warning"] and alarm
+
+    alarm = until(f"the problem {kind}", problem, WITHIN_S)
+    print(alarm["what"], "|", alarm["fix"])
+    assert db.cluster.dev.run("status", "--check").status == 1
+    return alarm
+
+
+def await_health(db):
+    until("health", lambda: db.cluster.dev.run("status", "--check").status == 0, WITHIN_S)
+
+
+@contextmanager
+def session(db, script):
+    """Run statements in a session that stays open."""
+    process = db.cluster.dev.terminal.start("db", "shell", "shop", stdin=PIPE)
+    try:
+        process.stdin.write(f"{script};\n".encode())
+        process.stdin.flush()
+        yield
+    finally:
+        process.terminate()
+        ended(process)
+
+
+def terminate_blocker(db, alarm):
+    shown = db.cluster.run(*shlex.split(alarm["command"])[1:]).out
+    pid = re.search(r"session (\d+)", alarm["what"])[1]
+    command = re.search(rf"session {pid} .*To terminate it: (.*)", shown)[1]
+    db.cluster.dev.terminal.shell(command).succeeded()
+
+
+def fill(data, free_mb=0):
+    (data / "ballast").write_bytes(bytes(shutil.disk_usage(data).free - (free_mb << 20)))
+
+
 def await_state(db, state):
     until(f"the state {state}", lambda: show(db, "shop")["state"] == state, WITHIN_S)
 
@@ -71,7 +113,7 @@ class TestPostgres:
     def test_the_shell_connects_while_an_app_has_all_connections(self, db):
         as_superuser(db, "create role pool login password 'p' in role owner")
         with running(db, "exec", "shop", "--", "python3", "-c", POOL):
-            assert "The role pool has 9" in await_alarm(db, "connections")["what"]
+            assert "The role pool has 9" in await_problem(db, "connections")["what"]
             assert db.sql("shop", "select 1") == "1"
             shown = show(db, "shop")
             assert shown["connections"] >= shown["connections_max"] - 2 == 91
@@ -143,6 +185,26 @@ class TestPostgres:
         cluster.run("user", "rm", "rita")
         cluster.run("app", "rm", "web")
 
+    def test_a_lock_and_a_read_only_setting_are_problems_until_they_end(self, db):
+        db.sql("shop", "create table locked (n int)")
+        with session(db, "select pg_advisory_lock(1); begin; lock table locked"):
+            held = "select count(*) from pg_locks where relation = 'locked'::regclass"
+            until("the lock", lambda: db.sql("shop", held) == "1", WITHIN_S)
+            retries = f"insert into locked values (length('{PRIVATE}'));" * 10
+            with (
+                session(db, "select pg_advisory_lock(1)"),
+                session(db, f"set lock_timeout = '40s'; {retries}"),
+            ):
+                alarm = await_problem(db, "lock")
+                assert "(role diegod, idle in transaction). 1 query is waiting" in alarm["what"]
+                assert PRIVATE not in str(alarm)
+                terminate_blocker(db, alarm)
+        db.sql("shop", "alter database app set default_transaction_read_only = on")
+        await_problem(db, "read_only")
+        assert "lock" not in alarms(db)
+        db.sql("shop", "alter database app reset default_transaction_read_only")
+        await_health(db)
+
     def test_a_memory_kill_names_the_limit(self, db):
         statement = "set work_mem = '4GB'; select count(*) from generate_series(1, 1e8)"
         assert db.attempt("shell", "shop", "--", "-c", statement).status
@@ -161,7 +223,7 @@ class TestPostgres:
                 # Without the slot, a checkpoint could free enough space.
                 slot = "select pg_create_physical_replication_slot('s', true);"
                 as_superuser(db, f"checkpoint; {slot}")
-                (data / "ballast").write_bytes(bytes(shutil.disk_usage(data).free))
+                fill(data)
                 wal = "select pg_logical_emit_message(true, '', repeat('x', 1000000));\n"
                 assert db.attempt("shell", "shop", given=wal.encode() * 1000).status
                 await_state(db, "failing")
@@ -191,7 +253,8 @@ class TestValkey:
             "time.sleep(600)"
         )
         with running(db, "exec", "shop", "--", "python3", "-c", script):
-            assert "49 of 49" in await_alarm(db, "connections")["what"]
+            assert "49 of 49" in await_problem(db, "connections")["what"]
+            assert "server" not in alarms(db)
             assert self.call(db, "ping") == "PONG"
         limit = ("config", "get", "maxclients")
         until("the usual limit", lambda: self.call(db, *limit).split() == ["maxclients", "50"])
@@ -224,12 +287,97 @@ class TestValkey:
         assert damaged in [each.read_bytes() for each in kept]
         await_gone(db, "damage")
 
+    def test_the_data_limit_is_a_problem_until_keys_are_deleted(self, db):
+        writes = "".join(f"SETRANGE {n} 8000 x\n" for n in range(3000))
+        assert "OOM" in db.attempt("shell", "shop", given=writes.encode()).shown
+        await_problem(db, "memory")
+        assert show(db, "shop")["state"] == "failing"
+        self.call(db, "flushall")
+        await_health(db)
+        assert self.call(db, "dbsize") == "0"
+
+    def test_the_problem_of_a_full_disk_ends_without_a_restart(self, db, tmp_path):
+        with on_small_disk(db, "shop", tmp_path / "copy") as data:
+            self.call(db, "eval", "for i = 1, 1e5 do redis.call('set', i, math.random()) end", "0")
+            fill(data)
+            db.attempt("shell", "shop", "--", "bgrewriteaof")
+            await_problem(db, "disk")
+            until("its failure", lambda: "bgrewrite_status:err" in self.call(db, "info"), WITHIN_S)
+            (data / "ballast").unlink()
+            assert self.call(db, "set", "after", "1") == "OK"
+            await_health(db)
+            until("a rewrite", lambda: "bgrewrite_status:ok" in self.call(db, "info"), WITHIN_S)
+            await_gone(db, "server")
+            assert show(db, "shop")["state"] == "running"
+        db.run("rm", "shop", "--delete-data")
+        db.run("create", "shop", *self.FLAGS)
+
     def test_the_disk_alarm_outlasts_a_crash_loop(self, db, tmp_path):
         with on_small_disk(db, "shop", tmp_path / "copy") as data:
-            (data / "ballast").write_bytes(bytes(shutil.disk_usage(data).free))
+            fill(data)
             (data / "valkey").chmod(0)
             db.attempt("shell", "shop", "--", "shutdown", "nosave", "force")
             for _ in range(3):
                 await_state(db, "crashed")
                 assert "disk" in alarms(db)
                 assert "database_disk" in [each["kind"] for each in show(db, "shop")["alarms"]]
+
+
+class TestMariadb:
+    FLAGS = ("--engine", "mariadb", "-m", "192", "--set", "default_time_zone=+05:00")
+
+    def sql(self, db, script):
+        return db.run("shell", "shop", "--", "-Ne", script).out.strip()
+
+    def open_session(self, db, sessions, script):
+        """Return the id of a session that has run these statements."""
+        sessions.enter_context(session(db, f"{script}; do get_lock('{script}', 0)"))
+        owner = f"select ifnull(is_used_lock('{script}'), 0)"
+        return until("the session", lambda: int(self.sql(db, owner)), WITHIN_S)
+
+    def test_a_row_lock_is_a_problem_although_each_wait_times_out(self, db):
+        self.sql(db, "create table stock (id int primary key) select 1 id")
+        retries = "declare continue handler for 1205 do 0; " + "delete from stock; " * 10
+        with ExitStack() as sessions:
+            blocker = self.open_session(db, sessions, "begin; select * from stock for update")
+            script = f"delimiter //\nbegin not atomic {retries} end//\n"
+            sessions.enter_context(session(db, script))
+            alarm = await_problem(db, "lock")
+            assert f"session {blocker} (role diegod, idle in transaction). 1 query" in alarm["what"]
+            terminate_blocker(db, alarm)
+            await_health(db)
+
+    def test_metadata_locks_have_their_blockers(self, db):
+        self.sql(db, "create table orders (n int); create table users (n int)")
+        with ExitStack() as sessions:
+            self.open_session(db, sessions, "begin; select * from users")
+            reader = self.open_session(db, sessions, "begin; select * from orders")
+            locker = self.open_session(db, sessions, "lock tables users read")
+            sessions.enter_context(session(db, "alter table orders add note text"))
+            sessions.enter_context(session(db, f"insert into users values (length('{PRIVATE}'))"))
+            alarm = await_problem(db, "lock")
+            assert "2 queries are waiting" in alarm["what"]
+            shown = show(db, "shop")
+            assert {pid for x in shown["sessions"] for pid in x["blocked_by"]} == {reader, locker}
+            assert PRIVATE not in str(shown)
+            self.sql(db, f"kill {reader}; kill {locker}")
+            await_health(db)
+
+    def test_a_full_disk_is_named_as_the_cause_until_it_has_space(self, db, tmp_path):
+        write = "create table later (n int)"
+        with on_small_disk(db, "shop", tmp_path / "copy") as data:
+            fill(data)
+            assert "No space left" in db.attempt("shell", "shop", "--", "-e", write).err
+            assert "free or add disk space" in await_problem(db, "disk")["fix"]
+            assert show(db, "shop")["state"] == "failing"
+
+            db.cluster.run("lrp", "stop", "shop")  # that frees its temporary files
+            (data / "ballast").unlink()
+            fill(data)
+            db.cluster.run("lrp", "start", "shop", "--detach")
+            await_state(db, "crashed")
+            await_problem(db, "disk")
+            (data / "ballast").unlink()
+            await_state(db, "running")
+            self.sql(db, write)
+            await_health(db)

@@ -16,7 +16,6 @@ from diegod.cellruntime.volumes.database_report import read_report
 from diegod.cellruntime.volumes.manager import CellVolumes, VolumeRecords
 from diegod.cellruntime.volumes.users import DirectoryUsers
 from diegod.contracts.backend import BackendError
-from diegod.database_tools.layout import FULL_DISK_BYTES
 from diegod.internal.v1 import database_status_pb2 as api
 from diegod.internal.v1.command_pb2 import Command, ReportWithdrawal
 from diegod.models.databases.members import is_database_member
@@ -28,7 +27,7 @@ from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
-from diegod.status.database_alarms import DatabaseServer, database_status, is_fresh
+from diegod.status.database_alarms import DatabaseServer, database_status, is_disk_full, is_fresh
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.database_pb2 import DatabaseReport
 from diegod.v1.record_pb2 import ActualLrp
@@ -60,7 +59,7 @@ class _Watched:
 
     def awaits_restart(self, now: float) -> bool:
         """A cell whose disk is full starts no container, however long that lasts."""
-        is_full = self.report.disk_free_bytes < min(FULL_DISK_BYTES, self.report.disk_total_bytes)
+        is_full = is_disk_full(self.report)
         return self.crashed_at is not None and (is_full or now < self.crashed_at + _RESTART_WAIT_S)
 
     def note_memory_kill(self, wall: float) -> None:
@@ -178,6 +177,8 @@ class DatabaseWatch:
         except (BackendError, DomainError, OSError):
             if watched.crashed_at is not None:  # its volume can have been deleted
                 watched.report = DatabaseReport()
+        if is_disk_full(watched.report):  # it cannot start or report until there is space again
+            watched.since = self._clock.monotonic()
         if was_ready:
             watched.note_memory_kill(seconds(watched.report.memory_killed_at))
         since = min(watched.degraded_since, self._clock.monotonic())

@@ -21,7 +21,6 @@ from diegod.deploy.databases.summary import (
 )
 from diegod.deploy.lookup.replica_cells import read_presence
 from diegod.deploy.lookup.workloads import or_none
-from diegod.models.databases.servers import tool_command
 from diegod.models.errors import DomainError
 from diegod.models.hints.printable import one_line
 from diegod.status.quorum import cells_needed_for_quorum, cells_with_store_elsewhere
@@ -67,14 +66,16 @@ async def _with_queries(
     client: "Client", database: StoredDatabase, summary: DatabaseSummary
 ) -> DatabaseSummary:
     """Read the sessions again, because those of the report can have other queries by now."""
-    reading = run_in_server(client, database, "list sessions", tool_command("postgres_activity"))
+    if not (command := database.known_engine and database.known_engine.queries_command):
+        return summary
+    reading = run_in_server(client, database, "list sessions", command)
     sessions = []
     try:
         activity = json.loads(await asyncio.wait_for(reading, _QUERIES_TIMEOUT_S))
         for each in activity.get("sessions", ()):
             query = each.pop("query", "")
             report = ParseDict(each, SessionReport(), ignore_unknown_fields=True)
-            sessions.append(session_of(report, query))
+            sessions.append(session_of(report, database.known_engine, query))
     except (DomainError, TimeoutError, ValueError, ParseError):  # a reader, or a server in trouble
         return summary
     return replace(summary, sessions=tuple(sessions))

@@ -10,7 +10,7 @@ from diegod.deploy.databases.records import StoredDatabase, list_databases
 from diegod.deploy.databases.sessions import (
     root_blockers,
     session_text,
-    termination_arguments,
+    termination_hint,
     wait_texts,
 )
 from diegod.deploy.databases.summary import summary_of
@@ -53,7 +53,7 @@ def _blockers(database: StoredDatabase) -> Iterator[tuple[int, str]]:
         lines = (
             f"warning: in database {database.name}, {session_text(each)} blocks others",
             *wait_texts(sessions),
-            f"To see the queries: {database.command('db show')}",
-            f"To terminate it: {database.command('db shell')} {termination_arguments(each)}",
+            f"For details: {database.command('db show')}",
+            termination_hint(database.command("db shell"), each),
         )
-        yield each.pid, "\n  ".join(lines)
+        yield each.pid, "\n  ".join(filter(None, lines))

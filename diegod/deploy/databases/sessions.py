@@ -1,8 +1,10 @@
 """A database's notable sessions: its longest transaction, and what blocks what. Pure."""
 
+import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from diegod.contracts.database import DatabaseEngine
 from diegod.models.hints.printable import one_line
 from diegod.models.quantities import age
 from diegod.v1.database_pb2 import SessionReport
@@ -10,7 +12,7 @@ from diegod.v1.database_pb2 import SessionReport
 
 @dataclass(frozen=True)
 class DatabaseSession:
-    """A connection to PostgreSQL that has the longest transaction, waits for a lock, or blocks."""
+    """A connection that has the longest transaction, waits for a lock, or blocks."""
 
     pid: int
     role: str
@@ -20,9 +22,14 @@ class DatabaseSession:
     waiting_s: int  # how long it has waited for a lock
     blocked_by: tuple[int, ...]  # the sessions that have that lock, or wait for it ahead of it
     query: str | None = None  # its current or last statement. Only operators get it, on demand
+    #: With these, `db shell` closes it. Empty: the engine does not specify them.
+    termination_arguments: tuple[str, ...] = ()
 
 
-def session_of(report: SessionReport, query: str | None = None) -> DatabaseSession:
+def session_of(
+    report: SessionReport, engine: DatabaseEngine | None, query: str | None = None
+) -> DatabaseSession:
+    arguments = engine.termination_arguments if engine else ()
     return DatabaseSession(
         pid=report.pid,
         role=report.role,
@@ -32,6 +39,7 @@ def session_of(report: SessionReport, query: str | None = None) -> DatabaseSessi
         waiting_s=report.waiting_s,
         blocked_by=tuple(report.blocked_by),
         query=query,
+        termination_arguments=tuple(x.replace("{pid}", str(report.pid)) for x in arguments),
     )
 
 
@@ -55,6 +63,6 @@ def wait_texts(sessions: Sequence[DatabaseSession]) -> Iterator[str]:
             yield f"{session_text(each)} has waited {age(each.waiting_s)} for session {blockers}"
 
 
-def termination_arguments(session: DatabaseSession) -> str:
-    """Return the arguments of `db shell` that close a session and roll its transaction back."""
-    return f"-- -c 'select pg_terminate_backend({session.pid})'"
+def termination_hint(shell_command: str, session: DatabaseSession) -> str:
+    arguments = shlex.join(session.termination_arguments)
+    return arguments and f"To terminate it: {shell_command} -- {arguments}"

@@ -16,7 +16,9 @@ from diegod.models.databases.operations import operation_name
 from diegod.models.hints.printable import one_line
 from diegod.models.replication.directories import is_replicated
 from diegod.specs.databases.credentials import Binding
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.specs.databases.tool_bundle import plugin_tools_version
+from diegod.status.database_alarms import rejects_writes
 from diegod.status.database_notes import (
     abandoning_command,
     cancel_hint,
@@ -285,7 +287,7 @@ def summary_of(
     if summary.state in (DatabaseState.RUNNING, DatabaseState.FAILING):
         summary = _with_report(summary, report := status.database.report)
         if report.HasField("activity"):
-            summary = _with_activity(summary, report.activity)
+            summary = _with_activity(summary, report.activity, engine)
     if summary.repository == "" and is_replicated(status.volume):
         fix = database.command("db update", "--repository", "ADDRESS")
         why = f"a restore cannot read the repository in a replicated volume. Run {fix}"
@@ -350,6 +352,7 @@ def _state(database: StoredDatabase, status: VolumeStatus) -> DatabaseState:
     states = (
         (lrp.stopped or not lrp.instances, DatabaseState.STOPPED),
         (report.server_error or report.disk_needed_bytes, DatabaseState.FAILING),
+        (counts.running and rejects_writes(status.database.alarms), DatabaseState.FAILING),
         (has_report, DatabaseState.RUNNING),
         (is_missing or counts.running or counts.suspect, DatabaseState.UNKNOWN),
         (counts.crashed, DatabaseState.CRASHED),
@@ -416,15 +419,18 @@ def _with_report(summary: DatabaseSummary, report: DatabaseReport) -> DatabaseSu
     )
 
 
-def _with_activity(summary: DatabaseSummary, activity: ActivityReport) -> DatabaseSummary:
+def _with_activity(
+    summary: DatabaseSummary, activity: ActivityReport, engine: ManagedEngine | None
+) -> DatabaseSummary:
     has_transactions = activity.transaction_id_age > 0
+    has_sessions = has_transactions or activity.HasField("lock_waiters")
     return replace(
         summary,
         connections=activity.connections,
         connections_max=activity.connections_max,
         transaction_id_age=activity.transaction_id_age if has_transactions else None,
         multixact_age=activity.multixact_age if has_transactions else None,
-        sessions=tuple(map(session_of, activity.sessions)) if has_transactions else None,
+        sessions=tuple(session_of(x, engine) for x in activity.sessions) if has_sessions else None,
     )
 
 

@@ -26,6 +26,8 @@ class ManagedEngine(DatabaseEngine):
     export_diagnosis: tuple[str, ...] = ()
     #: Prints a line for each table whose policies do not apply to writable bindings.
     row_security_command: tuple[str, ...] = ()
+    #: Prints an `ActivityReport` in JSON, whose sessions also have their `query`.
+    queries_command: tuple[str, ...] = ()
     memory_settings: tuple[str, ...] = ()  # a restore with less memory omits them
     extensions: tuple[str, ...] = ()  # those that `--extension` accepts
     #: The start of some extensions' names, and a package that only their images have.

@@ -17,4 +17,4 @@ def _engines() -> "list[DatabaseEngine]":
 
 @hookimpl
 def diegod_database_engines() -> Iterator[DatabasePlugin]:
-    yield DatabasePlugin("mariadb", "1.12", _engines, "MariaDB, for MySQL clients")
+    yield DatabasePlugin("mariadb", "1.13", _engines, "MariaDB, for MySQL clients")

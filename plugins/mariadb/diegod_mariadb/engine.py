@@ -69,6 +69,7 @@ MARIADB = DatabaseEngine(
     url="mysql://{role}:{password}@{address}/" + DATABASE,
     separate_variables=_VARIABLES,
     console=("mariadb", f"--user={CONSOLE_ROLE}", f"--database={DATABASE}"),
+    termination_arguments=("-e", "kill {pid}"),
     export_command=(*_DUMP, DATABASE),
     omitted_databases=OmittedDatabases(
         ("mariadb", "-Ne", "show databases"), (DATABASE, *SYSTEM_DATABASES), _DUMP

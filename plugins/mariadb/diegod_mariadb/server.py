@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from diegod.database_tools import api
-from diegod_mariadb import collations
+from diegod_mariadb import activity, collations
 from diegod_mariadb.importing import START_STATEMENTS, remove_unfinished_import
 from diegod_mariadb.roles import start_statements
 from diegod_mariadb.settings import OVERHEAD_MB, server_options
@@ -19,11 +19,6 @@ _DATA = Path(api.VOLUME, "mariadb")
 #: A sort or an ALTER TABLE can need as much space as a table.
 _TEMPORARY = Path(api.VOLUME, "mariadb-temporary")
 _SERVER = ("/usr/sbin/mariadbd", "--no-defaults")
-_CONNECTIONS = """
-select @@max_connections;
-select user, count(*) from information_schema.processlist
-where id <> connection_id() and command <> 'Daemon' group by user order by 2 desc;
-"""
 
 
 def prepare() -> list[str]:
@@ -68,18 +63,12 @@ def accepts_writes() -> bool:
 
 def measure() -> dict[str, Any]:
     remove_unfinished_import()
-    (limit,), *roles = query(_CONNECTIONS)
-    activity: dict[str, Any] = {
-        "connections": sum(int(count) for _, count in roles),
-        "connections_max": int(limit),
-    }
-    if roles:
-        activity |= {"busiest_role": roles[0][0], "busiest_role_connections": int(roles[0][1])}
     size = 0
     for file in _DATA.glob(f"{DATABASE}*/*"):  # information_schema would open each table
         with suppress(FileNotFoundError):
             size += file.stat().st_size
-    return {"data_bytes": size, "activity": activity}
+    is_read_only = query("select @@read_only or @@global.transaction_read_only") == [["1"]]
+    return {"data_bytes": size, "is_read_only": is_read_only, "activity": activity.measure()}
 
 
 def check_settings(settings: Mapping[str, str], memory_mb: int) -> None:

@@ -41,7 +41,25 @@ _DEFAULTS = {
     "aria_pagecache_buffer_size": "8M",
     "aria_sort_buffer_size": "8M",
     "log_output": "TABLE",  # `db shell` can read mysql.slow_log
+    "performance_schema": "ON",
+    "performance_schema_instrument": "wait/lock/metadata/sql/mdl=ON",
 }
+#: Only the performance schema shows who holds a metadata lock. Its other tables need much memory.
+_UNUSED_TABLES = """
+    accounts_size hosts_size users_size digests_size session_connect_attrs_size
+    events_stages_history_size events_stages_history_long_size
+    events_statements_history_size events_statements_history_long_size
+    events_transactions_history_size events_transactions_history_long_size
+    events_waits_history_size events_waits_history_long_size
+    max_cond_classes max_file_classes max_memory_classes max_mutex_classes max_rwlock_classes
+    max_socket_classes max_stage_classes max_statement_classes
+    max_cond_instances max_file_instances max_mutex_instances max_rwlock_instances
+    max_socket_instances max_program_instances max_prepared_statements_instances
+    max_table_handles max_table_instances max_table_lock_stat max_index_stat
+    max_digest_length max_sql_text_length
+    """
+_ONLY_METADATA_LOCKS = {f"performance_schema_{each}": "0" for each in _UNUSED_TABLES.split()}
+_ONLY_METADATA_LOCKS["performance_schema_max_statement_stack"] = "1"
 
 
 def setting_objection(name: str, value: str) -> str:
@@ -64,4 +82,5 @@ def server_options(memory_mb: int, settings: Mapping[str, str]) -> list[str]:
         "tmp_table_size": f"{min(max(memory_mb // 128, 2), 64)}M",
         "table_open_cache": str(min(2 * memory_mb, 4000)),
     }
+    sized |= {} if "performance_schema" in settings else _ONLY_METADATA_LOCKS
     return [f"--{name}={x}" for name, x in {**_DEFAULTS, **sized, **settings, **_FIXED}.items()]

@@ -104,6 +104,54 @@ def test_each_fault_has_one_alarm_with_a_fix(fields, kind):
         assert "evil" not in each.fix + each.command
 
 
+FAILED_TRIAL = {"trial_error": "x", "trial_at": ago(0), "created_at": ago(99 * DAY_S)}
+AT_LIMIT = {"connections": 93, "connections_max": 93}
+
+
+@pytest.mark.parametrize(
+    ("fields", "kind", "is_problem"),
+    [
+        ({"server_error": "x"}, "server", True),
+        ({"cannot_rewrite": True}, "server", False),
+        ({"server": CRASHED, "watched_s": 1000}, "server", True),
+        ({"server": replace(CRASHED, member=1), "watched_s": 1000}, "server", False),
+        ({"checked_at": ago(200)}, "report", True),
+        ({"disk_free_bytes": GB}, "disk", False),
+        ({"disk_free_bytes": 1, "server_error": "x"}, "disk", True),
+        ({"disk_free_bytes": 1, "server": replace(SERVER, member=1)}, "disk", False),
+        ({"is_read_only": True}, "read_only", True),
+        ({"is_read_only": True, "disk_needed_bytes": 1}, "read_only", True),
+        ({"memory_percent": 98}, "memory", False),
+        ({"memory_percent": 99}, "memory", True),
+        ({"server": replace(SERVER, memory_killed_at=NOW)}, "memory_kill", False),
+        ({"activity": FULL}, "connections", False),
+        ({"activity": AT_LIMIT, "server_error": "x"}, "connections", True),
+        ({"activity": {"multixact_age": 2 * 10**9}}, "wraparound", False),
+        ({"activity": {"multixact_age": 2145 * 10**6}}, "wraparound", True),
+        ({"activity": {"blocked_s": 60}}, "lock", True),
+        ({"recovery": {"backup_error": "x"}}, "backup", False),
+        ({"recovery": {"backup_error": "x", "last_backup_at": ago(2 * DAY_S)}}, "backup", True),
+        ({"recovery": FAILED_TRIAL | {"trial_passed_at": ago(7 * DAY_S)}}, "trial", False),
+        ({"recovery": FAILED_TRIAL | {"trial_passed_at": ago(14 * DAY_S)}}, "trial", True),
+        ({"recovery": {"trial_error": "x", "has_damaged_backup": True}}, "trial", True),
+        ({"recovery": {"created_at": ago(30 * DAY_S)}}, "trial", False),
+    ],
+)
+def test_rejected_writes_and_lapsed_backups_are_problems(fields, kind, is_problem):
+    (alarm,) = status_of(**fields).alarms
+    assert (alarm.kind, alarm.is_warning) == (f"database_{kind}", not is_problem)
+    assert alarm.subject == "database/shop/db"
+
+
+def test_a_lock_alarm_names_the_blocker_and_its_start():
+    blocker = {"pid": 7, "role": "web", "state": "idle"}
+    activity = {"blocker": blocker, "blocked_s": 120, "lock_waiters": 3}
+    (alarm,) = status_of(activity=activity).alarms
+    assert "for 2m by a lock of session 7 (role web, idle). 3 queries are waiting" in alarm.what
+    assert (alarm.since.seconds, alarm.command) == (NOW - 125, "diegod db show db -d shop")
+    assert not status_of(activity=activity | {"blocked_s": 59}).alarms
+
+
 @pytest.mark.parametrize(
     ("recovery", "problems"),
     [

@@ -97,3 +97,13 @@ async def test_a_withdrawal_is_submitted_until_the_bbs_accepts_it(cell, accepted
         cell.is_accepted = number >= accepted_at
         await cell.alarms()
     assert [(each.domain, each.name) for each in cell.submitted] == [("shop", "db")] * attempts
+
+
+async def test_a_server_whose_disk_was_full_gets_the_time_to_report_again(cell):
+    await cell.alarms()
+    [watched] = cell.watch._by_instance.values()
+    watched.report = DatabaseReport(disk_total_bytes=1 << 40)
+    assert await cell.alarms(3600) == ["database_disk"]
+    watched.report.disk_free_bytes = 1 << 39
+    assert await cell.alarms(60) == []
+    assert await cell.alarms(180) == ["database_report"]
