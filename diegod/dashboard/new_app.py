@@ -8,7 +8,7 @@ from typing import Any
 
 from diegod.dashboard.commands import command_line
 from diegod.models.databases.names import NAME_RULE, is_valid_name
-from diegod.models.git.remotes import connection_problems
+from diegod.models.git.remotes import DEFAULT_BRANCH, connection_problems
 from diegod.models.validation import field_rules, name_rules
 from diegod.v1.git_pb2 import GitRemote, GitSource
 
@@ -31,6 +31,8 @@ def connect_command(form: Mapping[str, Any], context: str | None) -> Mapping[str
         problems["database"] = NAME_RULE
     if problems:
         return {"problems": problems}
+    if form.get("is_connected"):  # without the flag, the app would retain its branch
+        branch = branch or DEFAULT_BRANCH
     flags = {"-d": domain, "--branch": branch, "--db": database}
     words = (word for flag, value in flags.items() if value for word in (flag, value))
     return {"command": command_line(("app", "connect", name, url, *words), context)}

@@ -12,6 +12,7 @@ from diegod.cli.apps.manifest_flags import ManifestFlags
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.deploy.apps.manifest_file import read_app_file
 from diegod.models import limits
+from diegod.models.git.remotes import DEFAULT_BRANCH
 from diegod.v1.git_pb2 import GitRemote, GitSource, GitStatusSettings
 from diegod.world.text_files import TextError, decoded
 
@@ -25,7 +26,8 @@ class RepositoryFlags:
         typer.Option(
             "--branch",
             metavar="NAME",
-            help="Branch to deploy (default: unchanged, or the repository's default branch).",
+            help="Branch to deploy, or HEAD for the repository's default branch (default: "
+            "unchanged, or HEAD).",
         ),
     ] = ""
     path: Annotated[
@@ -93,7 +95,8 @@ class RepositoryFlags:
         return GitStatusSettings(token=token, server_url=self.server_url.strip().rstrip("/"))
 
     def apply(self, source: GitSource, flags: ManifestFlags) -> None:
-        source.branch = self.branch.removeprefix("refs/heads/") or source.branch
+        branch = self.branch.removeprefix("refs/heads/") or source.branch
+        source.branch = "" if self.branch == DEFAULT_BRANCH else branch
         if self.path:
             path = posixpath.normpath(self.path.replace("\\", "/").strip("/"))
             source.path = "" if path == "." else path

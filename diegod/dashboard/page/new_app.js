@@ -19,7 +19,7 @@ const pathOf = ({ domain, name }) => `view/apps/${encodePath(`${domain}/${name}`
 function appForm(databases, onValid) {
   const saved = history.state ?? {}; // not in the address, so that no link can suggest a command
   const fields = {
-    name: field({ name: "name", label: "Name", hint: "Lowercase letters, digits and hyphens." }, saved.name),
+    name: field({ name: "name", label: "Name", hint: "Letters, digits, hyphens and underscores." }, saved.name),
     url: field({ name: "url", label: "Git repository", hint: "Such as git@github.com:team/shop.git." }, saved.url),
     branch: field({ name: "branch", label: "Branch", hint: "Empty: the default branch.", is_optional: true }, saved.branch),
     domain: domainField(saved.domain ?? databases.data.actions[0]?.domain),
@@ -45,11 +45,13 @@ function appForm(databases, onValid) {
   // After a reload, the app may exist because of this page's command.
   async function submit(isReload) {
     const given = values();
-    const { command: line, error, problems: found = error ? { name: error } : {} } = await read(post("new-app", given));
-    const [existing] = line && !isReload ? ((await request(pathOf(given))).apps ?? []) : [];
-    if (existing?.release) found.name = `The domain ${given.domain} already has this app. Choose another name.`;
+    const { apps: [existing] = [], error: lookupError } = await request(pathOf(given));
+    const { command: line, error = lookupError, problems: invalid } = await read(post("new-app", { ...given, is_connected: Boolean(existing?.git) }));
+    const isTaken = existing?.release && !isReload;
+    const obstacle = error ?? (isTaken && `The domain ${given.domain} already has this app. Choose another name.`);
+    const found = invalid ?? (obstacle ? { name: obstacle } : {});
     for (const [name, each] of Object.entries(fields)) {
-      say(problems[name], found[name] ? `${existing || error ? "" : `${each.input.labels[0].textContent}: `}${found[name]}` : "");
+      say(problems[name], found[name] ? `${invalid ? `${each.input.labels[0].textContent}: ` : ""}${found[name]}` : "");
       set(each.input, "aria-invalid", name in found && "true");
     }
     if (Object.keys(found).length) return form.querySelector("[aria-invalid]").focus();

@@ -16,6 +16,8 @@ _URL = re.compile(rf"(?:https|ssh)://{_USER}?{_HOST}(?::(?P<port>\d{{1,5}}))?/{_
 _SCP = re.compile(rf"{_USER}{_HOST}:(?P<port>)/?{_PATH}", re.ASCII)
 _HOST_KEY = re.compile(r"[a-z][a-z0-9@.-]+ [A-Za-z0-9+/]+=*")
 #: What `git check-ref-format` rejects.
+#: For --branch, it selects the repository's default branch. Git allows no branch with this name.
+DEFAULT_BRANCH = "HEAD"
 _NO_BRANCH = re.compile(r"[\x00-\x20\x7f~^:?*\[\\]|\.\.|@\{|//|^[-/.]|/\.|[/.]$|\.lock(/|$)")
 _AZURE_SSH_HOSTS = ("ssh.dev.azure.com", "vs-ssh.visualstudio.com")
 COMMIT_ID = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")

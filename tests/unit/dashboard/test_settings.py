@@ -118,6 +118,11 @@ def test_the_command_of_a_new_app_quotes_its_values():
     }
 
 
+def test_an_empty_branch_returns_a_connected_app_to_the_default_branch():
+    assert connect_command(NEW_APP | {"is_connected": True}, None)["command"].endswith(" HEAD")
+    assert "--branch" not in connect_command(NEW_APP, None)["command"]
+
+
 @pytest.mark.parametrize(
     ("field", "value"),
     [
