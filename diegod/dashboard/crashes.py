@@ -9,7 +9,7 @@ from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.timestamps import seconds
 from diegod.status.workload_texts import instance_ref
 from diegod.v1.record_pb2 import ActualLrp
-from diegod.views.story_lines import Line, clock_time
+from diegod.views.story_lines import Line
 
 _CRASHED, _CRASH_REMOVED = "CRASHED", "CRASHED removed"
 #: The BBS retains this many transitions of a record.
@@ -102,5 +102,5 @@ def _summary(crashes: Sequence[Line], has_earlier: bool) -> Line:
         last,
         what=f"{_CRASHED} {count} times",
         cell=", ".join(dict.fromkeys(each.cell for each in crashes if each.cell)),
-        why=f"{last.why} (since {clock_time(crashes[0].at)})",
+        why=f"{last.why} (since {crashes[0].at.ToJsonString()})",
     )

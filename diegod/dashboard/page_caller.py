@@ -2,26 +2,28 @@
 
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, nullcontext
-from datetime import UTC, tzinfo
+from datetime import UTC
 from typing import TYPE_CHECKING
 
 from diegod.dashboard.log_lines import printable
 from diegod.deploy.caller import Caller
-from diegod.deploy.events import DeployEvent, InternalStep, WorkloadStatus
+from diegod.deploy.events import BuildOutput, DeployEvent, InternalStep, WorkloadStatus
 from diegod.world import Clock
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
 _BUSY_TIMEOUT_S = 60.0
+_Show = Callable[[str], None]
 
 
 class PageCaller(Caller):
     def __init__(
-        self, client: "Client", clock: Clock, show: Callable[[str], None], time_zone: tzinfo = UTC
+        self, client: "Client", clock: Clock, show: _Show, show_output: _Show | None = None
     ) -> None:
-        self.clock, self.environ, self.time_zone = clock, {}, time_zone
-        self._client, self._show = client, show
+        """The page converts the times in a text to its own zone, except in a program's output."""
+        self.clock, self.environ, self.time_zone = clock, {}, UTC
+        self._client, self._show, self._show_output = client, show, show_output or show
         self._statuses: dict[str, str] = {}
 
     def report(self, event: DeployEvent) -> None:
@@ -30,7 +32,8 @@ class PageCaller(Caller):
                 return
             self._statuses[event.name] = event.text
         if event.text.strip() and not isinstance(event, InternalStep):
-            self._show(printable(event.text).strip("\n"))
+            show = self._show_output if isinstance(event, BuildOutput) else self._show
+            show(printable(event.text).strip("\n"))
 
     def client(self) -> AbstractAsyncContextManager["Client"]:
         return nullcontext(self._client)

@@ -98,10 +98,13 @@ async def story(client: "Client", kind: str, ref: str) -> Sheet:
     if kind == LRP and "/" not in ref:
         instances = (await client.lrps.get(ref)).instances
         lines = [replace(line, why=without_reasons(line.why, instances)) for line in lines]
-    folded = with_crashes_folded(lines)
+    folded, view = with_crashes_folded(lines), story_view()
+    # The page converts only a complete time to its own zone.
+    time = replace(view.columns[0], text=lambda line: line.at.ToJsonString())
+    view = replace(view, columns=[time, *view.columns[1:]])
     return {
-        "table": table("Story", story_view(), folded),
-        "unfolded": table("Story", story_view(), lines) if len(folded) < len(lines) else None,
+        "table": table("Story", view, folded),
+        "unfolded": table("Story", view, lines) if len(folded) < len(lines) else None,
         "problems": problems,
     }
 

@@ -77,6 +77,6 @@ class UploadProgress(DeployEvent):
 
 @dataclass(frozen=True)
 class BuildOutput(DeployEvent):
-    """Output of a build or of a release command. `text` need not end at a line break."""
+    """Output of a build or of another task. `text` need not end at a line break."""
 
     is_local: bool = False  # the build runs on this machine, so the cluster has no log of it

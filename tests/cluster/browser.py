@@ -140,8 +140,9 @@ class Tab:
             raise AssertionError(f"{within} has no control {text!r}:\n{page}") from None
         await self.enter()
 
-    async def enter(self) -> None:
+    async def enter(self, *, has_shift: bool = False) -> None:
         keys = {"key": "Enter", "code": "Enter", "windowsVirtualKeyCode": 13}
+        keys["modifiers"] = 8 if has_shift else 0
         await self.tell("Input.dispatchKeyEvent", type="keyDown", text="\r", **keys)
         await self.tell("Input.dispatchKeyEvent", type="keyUp", **keys)
 

@@ -92,6 +92,7 @@ async def create_app(tab, app, commit):
     await tab.shows("h1", "New app")  # her domain is empty
     await tab.type("[name=name]", "notes")
     await tab.type("[name=url]", app.forge.ssh_url("notes"))
+    await tab.type("[name=branch]", "mian")
     await tab.click("New database")
     await submit(tab, "New database", "is not a valid name", database="Notes DB", memory="256")
     await submit(tab, "New database", database="notes-db")
@@ -103,6 +104,12 @@ async def create_app(tab, app, commit):
     app.cluster.run(*words, "--detach")  # an admin runs it
     key = await tab.shows(".steps li:nth-child(3) code", "ssh-ed25519")
     app.forge.add_key("notes", key)
+    await asyncio.to_thread(app.poll)
+    await tab.shows(".steps", "no branch mian", within_s=WAIT_S)
+    await tab.type("[name=branch]", "")
+    await tab.click("Continue")
+    _, *words = shlex.split(await tab.shows(".boxed code", "--branch HEAD"))
+    app.cluster.run(*words, "--detach")
     await asyncio.to_thread(app.poll)
     await tab.shows(".steps", "can read the repository", "live", "psycopg", within_s=WAIT_S)
     await tab.click("Open notes")
@@ -149,7 +156,7 @@ async def undo_delete(tab, app, db):
     await tab.shows("dialog", "Restorable: ", "GMT+5:45")
     local = datetime.fromtimestamp(before, ZoneInfo(TIME_ZONE))
     await tab.keys(f"{local:%m%d00%Y%I%M%S%p}"[:-1])  # a year has six digits
-    await submit(tab, "Restore", "Done.", f"as of {local}")
+    await submit(tab, "Restore", "Done.", f"as of {local:%Y-%m-%d %H:%M:%S}")
     await tab.click("Open notes-db-2")
     await tab.click("Switch apps to it")
     await tab.choose("dialog select", "notes-db")
@@ -161,6 +168,7 @@ async def undo_delete(tab, app, db):
 async def bind_original(tab, app):
     await tab.click("notes", "main")
     await tab.click("Settings")
+    await act(tab, "Bind a database", 'To use both, set "Variable" to OTHER_URL')
     await act(tab, "Bind a database", variable="OLD_URL")
     await tab.shows("[aria-label=Databases]", "notes-db-2", "OLD_URL")
     await tab.shows("[aria-label='Host names']", HOST)  # the releases have retained it

@@ -23,6 +23,7 @@ from diegod.deploy.compose.control import stop_services
 from diegod.deploy.compose.deployed import DeployedProject, deployed_project
 from diegod.deploy.compose.ordered_start import start_in_order
 from diegod.deploy.documents.lrps import store
+from diegod.deploy.events import BuildOutput
 from diegod.deploy.git.following import follow_deployment
 from diegod.deploy.lookup.workloads import find_lrp
 from diegod.deploy.waiting.drain import DRAIN_DEADLINE_S, wait_until_empty
@@ -99,10 +100,13 @@ async def _scale_lrp(call: ActionCall) -> None:
 
 
 async def _set_lrp_variable(call: ActionCall) -> None:
-    lrp = await _lrp(call)
+    lrp, variable = await _lrp(call), call.values["variable"]
+    for each in (x for x in lrp.definition.secrets if x.environment_variable == variable):
+        fix = f"To change its value: diegod secret set {each.name} {each.key}=-"
+        raise DeployError(Reason.INVALID_REQUEST, f"{variable} comes from a secret. {fix}")
     new = deepcopy(lrp.definition)
     new.instances = latest_instances(lrp)
-    new.environment_variables[call.values["variable"]] = call.values["value"]
+    new.environment_variables[variable] = call.values["value"]
     admitted(new)
     at = lrp.provenance.revision
     stored = await store(call.caller, call.client, new, at=at, cause="diegod lrp update")
@@ -168,7 +172,7 @@ async def _show_output(call: ActionCall, task: Task) -> None:
         return
     if len(lines) > _OUTPUT_LINES:
         call.caller.note(f"these are the last {_OUTPUT_LINES} lines. The task's page has the rest")
-    call.caller.note("\n".join(lines[-_OUTPUT_LINES:]))
+    call.caller.report(BuildOutput("\n".join(lines[-_OUTPUT_LINES:])))
 
 
 async def _cancel(call: ActionCall) -> None:

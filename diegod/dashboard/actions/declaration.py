@@ -11,12 +11,22 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 
+class UnconfirmedError(Exception):
+    """The action has changed nothing, because the user must first confirm what it would do."""
+
+
 @dataclass(frozen=True)
 class ActionCall:
     caller: Caller
     client: "Client"  # its domain is that of the record
     name: str
     values: Mapping[str, str] = field(repr=False)
+    is_confirmed: bool = False
+
+    def confirm(self, question: str) -> None:
+        """Stop the action, unless the user has seen the question and has repeated the request."""
+        if not self.is_confirmed:
+            raise UnconfirmedError(question)
 
 
 Effect = Callable[[ActionCall], Awaitable[object]]

@@ -3,7 +3,6 @@
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
-from datetime import UTC, tzinfo
 from typing import Any
 
 from diegod.dashboard.actions.catalog import ACTIONS
@@ -23,7 +22,7 @@ class ActionRequest:
     choices: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # by input
     #: In an offer, by `list` input: a field for each item. The page sends it as LABEL=VALUE.
     items: Mapping[str, Sequence[ActionInput]] = field(default_factory=dict)
-    time_zone: tzinfo = UTC  # the browser's
+    is_confirmed: bool = False  # see `ActionCall.confirm`
     effects: Sequence[str] = ()  # in an offer: sentences that the confirmation adds to the warning
     title: str = ""  # in an offer: it replaces that of the action
 

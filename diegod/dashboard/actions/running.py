@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import datetime
 from typing import Any
 
 import structlog
@@ -10,7 +10,8 @@ import structlog
 from diegod.client import Client
 from diegod.dashboard.actions.catalog import ACTIONS
 from diegod.dashboard.actions.changes import has_effect
-from diegod.dashboard.actions.declaration import ActionCall, ActionInput
+from diegod.dashboard.actions.declaration import ActionCall, ActionInput, UnconfirmedError
+from diegod.dashboard.actions.error_texts import DialogErrors
 from diegod.dashboard.actions.requests import ActionRequest
 from diegod.dashboard.page_caller import PageCaller
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
@@ -19,11 +20,11 @@ from diegod.models.deploy_errors import as_deploy_error
 from diegod.models.errors import DomainError, Reason
 from diegod.world import Clock
 
-#: {command}, then any number of {text}, and finally {result, error, details, opens}.
+#: {command}, then any number of {text} and {output}, and finally
+#: {result, error, details, opens, question}.
 Progress = asyncio.Queue[Mapping[str, Any]]
 
 _RUNNING_MAX = 20
-_MINUTES_PER_DAY = 24 * 60
 #: The values of offers that are numbers.
 _GIVEN = {each: ActionInput(each, "number") for each in ("release", "current", "version")}
 _GIVEN["revision"] = ActionInput("revision", "number", digits_max=19)
@@ -47,11 +48,8 @@ def parse_action(body: Mapping[str, Any]) -> ActionRequest:
         raise DomainError(Reason.INVALID_REQUEST, f"{key} needs the values {sorted(needed)}")
     for each, value in values.items():
         if (given := action.inputs.get(each, _GIVEN.get(each))) and (why := _problem(given, value)):
-            raise DomainError(Reason.INVALID_REQUEST, f"{each} {why}")
-    offset = body.get("utc_offset_minutes", 0)
-    if not isinstance(offset, int) or abs(offset) >= _MINUTES_PER_DAY:
-        raise DomainError(Reason.INVALID_REQUEST, "utc_offset_minutes must be less than a day")
-    return ActionRequest(key, name, domain, values, time_zone=timezone(timedelta(minutes=offset)))
+            raise DomainError(Reason.INVALID_REQUEST, f'"{given.label}" {why}')
+    return ActionRequest(key, name, domain, values, is_confirmed=body.get("is_confirmed") is True)
 
 
 def _problem(field: ActionInput, value: str) -> str:
@@ -105,18 +103,25 @@ class RunningActions:
     async def _run(self, request: ActionRequest, progress: Progress) -> None:
         client = Client.over(self._client.connection, domain=FlaggedDomain(request.domain))
         caller = PageCaller(
-            client, self._clock, lambda text: progress.put_nowait({"text": text}), request.time_zone
+            client,
+            self._clock,
+            lambda text: progress.put_nowait({"text": text}),
+            lambda text: progress.put_nowait({"output": text}),
         )
         result: dict[str, Any] = {"result": "failed", "error": "the action was interrupted"}
         try:
-            call = ActionCall(caller, client, request.name, request.values)
+            call = ActionCall(caller, client, request.name, request.values, request.is_confirmed)
             is_done = await has_effect(request.key, request.action.effect, call)
             opens = request.text(request.action.opens)
             result = {"result": "done" if is_done else "unchanged"}
             result |= {"opens": opens} if opens else {}
+        except UnconfirmedError as question:
+            result = {"result": "unconfirmed", "question": str(question)}
         except DomainError as error:
             failure = as_deploy_error(error)
-            result = {"result": "failed", "error": failure.message, "details": failure.details}
+            texts = DialogErrors(request.action, request.domain, self._context)
+            result["error"] = texts.message(failure.message)
+            result["details"] = [*map(texts.detail, failure.details)]
         except Exception:  # a defect must not leave the page waiting
             _log.exception("action.failed", action=request.key)
         finally:

@@ -5,11 +5,12 @@ from collections.abc import Sequence
 from diegod.dashboard.actions.declaration import ActionCall, ActionInput, DashboardAction
 from diegod.deploy.apps.changes import change_variables
 from diegod.deploy.apps.host_names import add_host_name, remove_host_name
-from diegod.deploy.lookup.apps import find_app
+from diegod.deploy.lookup.apps import find_app, usable_release
 from diegod.deploy.secret_values import set_secret
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.validation.field_rules import environment_name
+from diegod.specs.apps.bindings import bound_database
 from diegod.v1.app_pb2 import AppConfig
 
 
@@ -19,9 +20,23 @@ async def _change(call: ActionCall, given: AppConfig, unset: Sequence[str] = ())
     )
 
 
+async def _source_of(call: ActionCall, variable: str) -> str:
+    """Return the secret or the database that sets the app's variable, or ""."""
+    for each in usable_release(await find_app(call.client, call.name)).config.secrets:
+        if each.environment_variable == variable:
+            database = bound_database(each, call.name)
+            return f"the database {database}" if database else f"the secret {each.name}"
+    return ""
+
+
 async def _set_variable(call: ActionCall) -> None:
-    variables = {call.values["variable"]: call.values["value"]}
-    await _change(call, AppConfig(environment_variables=variables))
+    variable = call.values["variable"]
+    if source := await _source_of(call, variable):
+        call.confirm(
+            f"{variable} comes from {source}. Replace it with a plain variable, whose value every "
+            "operator can read?"
+        )
+    await _change(call, AppConfig(environment_variables={variable: call.values["value"]}))
 
 
 async def _store_secret(call: ActionCall, secret: str, key: str) -> None:
@@ -33,7 +48,8 @@ async def _add_secret(call: ActionCall) -> None:
     variable, secret, given = call.values["variable"], f"app_{call.name}", AppConfig()
     for problem in environment_name("the name", variable):
         raise DeployError(Reason.INVALID_REQUEST, str(problem))
-    await find_app(call.client, call.name)
+    if source := await _source_of(call, variable):
+        call.confirm(f"{variable} already comes from {source}. Replace its value?")
     await _store_secret(call, secret, variable)
     given.secrets.add(name=secret, key=variable, environment_variable=variable)
     await _change(call, given)
@@ -46,8 +62,9 @@ async def _add_host(call: ActionCall) -> None:
 
 _RELEASE = "This runs the release command, and replaces the instances."
 _NAME = ActionInput("Name")
-_VALUE = ActionInput("Value", "lines")
-_SECRET = ActionInput("Value", "secret", "No page or command shows it again.")
+_NEW_LINE = "Shift+Enter starts a new line."
+_VALUE = ActionInput("Value", "lines", _NEW_LINE)
+_SECRET = ActionInput("Value", "secret", f"No page or command shows it again. {_NEW_LINE}")
 VARIABLE_INPUTS = {"variable": _NAME, "value": _VALUE}
 
 SETTING_ACTIONS = {

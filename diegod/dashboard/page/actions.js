@@ -1,12 +1,14 @@
 // The buttons that change the cluster, and the dialog that confirms an action and shows its progress.
 import { command, keep, make, say, set } from "./elements.js";
 import { domainField, field } from "./inputs.js";
+import { withLocalTimes } from "./local_times.js";
 import { runAction } from "./server.js";
 
 const LOST = "The connection was lost. The action may have continued: check the page before you repeat it.";
 const RESULTS = { done: ["Done.", "good"], unchanged: ["Nothing was changed.", "odd"] };
 
-// `titleOf` shortens the title, for a button in a table. An offer's `prepare` returns it with further values.
+// `titleOf` shortens the title, for a button in a table. An offer's `prepare` returns it with further values,
+// or with an `error` if it cannot run.
 export function fillActions(parent, offers = [], titleOf = (offer) => offer.title) {
   const newButton = () => {
     const button = make("button", { type: "button", "aria-haspopup": "dialog" });
@@ -36,14 +38,15 @@ export function openDialog(offer, onDone = null) {
   const title = offer.name ? `${offer.name}: ${offer.title}` : offer.title;
   const fields = offer.inputs.map((each) => field({ ...each, periods: offer.periods }, offer.values[each.name]));
   const domain = offer.domain && !offer.name && !onDone ? domainField(offer.domain) : null;
-  const question = make("div", {}, ...[...fields, domain].map((each) => each?.element ?? ""), make("p", {}, offer.warning));
+  const question = make("div", {}, ...[...fields, domain].map((each) => each?.element ?? ""), make("p", {}, withLocalTimes(offer.warning)));
   const equivalent = make("p", { class: "equivalent" }, command(offer.command));
   const progress = make("pre", { class: "output", role: "log", "aria-label": "Progress", tabindex: "0", hidden: "" });
   const result = make("p", { class: "result", role: "status" });
   const confirm = make("button", { class: "primary" }, offer.title);
+  const replace = make("button", { type: "button", class: "primary", hidden: "" }, "Replace it");
   const next = make("a", { class: "button primary", hidden: "" });
   const close = make("button", { type: "button", autofocus: !fields.length && "" }, "Back");
-  const form = make("form", {}, make("h2", {}, title), question, equivalent, progress, result, make("div", { class: "actions" }, confirm, next, close));
+  const form = make("form", {}, make("h2", {}, title), question, equivalent, progress, result, make("div", { class: "actions" }, confirm, replace, next, close));
   const dialog = make("dialog", { "aria-label": title }, form);
   const reminder = reminderOf(dialog, title);
   const opener = document.activeElement;
@@ -51,14 +54,15 @@ export function openDialog(offer, onDone = null) {
   let values = {};
 
   function show(text, look) {
-    say(result, text);
+    say(result, withLocalTimes(text));
     set(result, "class", `result state ${look}`);
     reminder.show(text, look);
   }
 
   function receive(event) {
     if (event.command) equivalent.replaceChildren(command(event.command));
-    for (const line of [event.text, ...(event.details ?? [])].filter(Boolean)) {
+    const texts = [event.text ?? "", ...(event.details ?? [])].map(withLocalTimes);
+    for (const line of [event.output, ...texts].filter(Boolean)) {
       progress.hidden = false;
       progress.append(`${line}\n`);
       progress.scrollTop = progress.scrollHeight;
@@ -66,6 +70,10 @@ export function openDialog(offer, onDone = null) {
     if (!event.result) return;
     isRunning = false;
     if (event.result === "unknown") return show(LOST, "odd");
+    if (event.result === "unconfirmed") {
+      question.hidden = replace.hidden = false;
+      return show(event.question, "odd");
+    }
     show(...(event.error ? [`Failed: ${event.error}`, "failed"] : RESULTS[event.result]));
     document.dispatchEvent(new Event("actiondone"));
     if (event.error) question.hidden = confirm.hidden = !fields.length; // the user can correct the values
@@ -80,20 +88,25 @@ export function openDialog(offer, onDone = null) {
     say(next, `Open ${opens.split("/").at(-1)}`);
   }
 
-  function run() {
+  function run(isConfirmed = false) {
     values = { ...offer.values, ...Object.fromEntries(fields.map((each) => [each.input.name, each.read()])) };
-    [question.hidden, confirm.hidden, progress.hidden, isRunning] = [true, true, true, true];
+    question.hidden = confirm.hidden = replace.hidden = progress.hidden = isRunning = true;
     progress.replaceChildren();
     say(close, "Close");
     close.focus();
     show("In progress. It continues if you close this.", "odd");
-    const offset = -new Date(values.moment || Date.now()).getTimezoneOffset();
-    runAction({ action: offer.action, name: offer.name, domain: domain?.read() ?? offer.domain, values, utc_offset_minutes: offset }, receive);
+    runAction({ action: offer.action, name: offer.name, domain: domain?.read() ?? offer.domain, values, is_confirmed: isConfirmed }, receive);
   }
 
   form.addEventListener("submit", (event) => {
     event.preventDefault();
     if (!confirm.hidden) run();
+  });
+  replace.addEventListener("click", () => run(true));
+  form.addEventListener("input", () => {
+    if (replace.hidden) return;
+    [confirm.hidden, replace.hidden] = [false, true]; // the question was about other values
+    show("", "odd");
   });
   for (const each of [close, next]) each.addEventListener("click", () => dialog.close());
   dialog.addEventListener("close", () => {
@@ -103,8 +116,12 @@ export function openDialog(offer, onDone = null) {
     if (!opener.isConnected || !opener.checkVisibility()) document.getElementById("main").focus({ preventScroll: true });
   });
   document.body.append(dialog);
+  if (offer.error) {
+    for (const each of [question, equivalent, confirm]) each.remove();
+    show(offer.error, "failed");
+  }
   dialog.showModal();
-  if (!offer.warning && !fields.length) run();
+  if (!offer.error && !offer.warning && !fields.length) run();
 }
 
 // The line above the page for an action whose dialog was closed before it had finished.

@@ -30,10 +30,16 @@ function variables(path) {
   const toggle = button("Show values", () => show(!values), { hidden: !canOperate() && "" });
   const refresh = () => values && show(true);
   document.addEventListener("actiondone", refresh);
-  const withValue = (offer) => ({ ...offer, prepare: async () => ({ ...offer, values: { ...offer.values, value: (await load())?.app[offer.values.variable] ?? "" } }) });
+  async function prepare(offer) {
+    const { variable } = offer.values;
+    const { app, error } = await request(`view/variables/${path}`);
+    if (error) return { ...offer, error: `The value of ${variable} could not be read: ${error}` };
+    if (!Object.hasOwn(app, variable)) return { ...offer, error: `The app no longer has the variable ${variable}.` };
+    return { ...offer, values: { ...offer.values, value: app[variable] } };
+  }
   const rowsOf = (settings) => settings.variables.map((row) => ({
     ...row, key: `${row.is_build} ${row.name}`, is_pending: settings.pending.includes(row.name),
-    actions: row.actions.map((offer) => (offer.action === "app/change" ? withValue(offer) : offer)),
+    actions: row.actions.map((offer) => (offer.action === "app/change" ? { ...offer, prepare: () => prepare(offer) } : offer)),
   }));
   function valueSpans(row) {
     if (row.secret) return [{ text: "secret", look: "tag" }, faint(row.secret), row.is_pending && { text: "restart pending", look: "tag odd" }];

@@ -1,4 +1,5 @@
 // Creates and updates DOM elements. Strings are always inserted as text, never parsed as markup.
+import { withLocalTimes } from "./local_times.js";
 
 export function make(tag, attributes = {}, ...children) {
   const element = document.createElement(tag);
@@ -79,7 +80,7 @@ export function fillSpans(parent, spans) {
 
 function fillSpan(element, { text, link, look, about }) {
   const isSite = /^https?:\/\//.test(link);
-  say(element, text);
+  say(element, /\b(code|verbatim)\b/.test(look) ? text : withLocalTimes(text));
   set(element, "href", (isSite || link?.startsWith("#/")) && link);
   set(element, "target", isSite && "_blank");
   set(element, "rel", isSite && "noopener noreferrer");

@@ -2,6 +2,7 @@
 import { lineChart } from "./chart.js";
 import { button, keep, make, say, set } from "./elements.js";
 import { linkTo } from "./layout.js";
+import { withLocalTimes } from "./local_times.js";
 import { polled } from "./polling.js";
 import { bytes, counted, milliseconds, moment, now, percent, rate } from "./quantities.js";
 import { all } from "./store.js";
@@ -78,7 +79,7 @@ export function historyPart(kind, ref, servicesOf = () => [], logs = null) {
     const { data, error } = source;
     buttons.forEach((each, n) => set(each, "aria-pressed", String(!period && RANGES[n][1] === rangeS)));
     set(element, "aria-busy", !data && "true");
-    const notices = data?.notices.length ? `The shaded periods are incomplete: ${data.notices.join("; ")}.` : "";
+    const notices = data?.notices.length ? `The shaded periods are incomplete: ${withLocalTimes(data.notices.join("; "))}.` : "";
     say(notice, error ? `The history could not be updated: ${error}` : notices);
     notice.hidden = !notice.textContent;
     if (!data || data === shown) return;

@@ -1,8 +1,9 @@
 // The fields of a form. Each has an `element`, an `input`, and `read` for its value.
 import { keep, make, say } from "./elements.js";
+import { localText, offsetMs, offsetText } from "./local_times.js";
 import { ownDomains } from "./session.js";
 
-const [MINUTE_MS, DAY_MS] = [60000, 86400000];
+const DAY_MS = 86400000;
 const zoned = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "long" });
 const timeZone = zoned.resolvedOptions().timeZone;
 export const zonedText = (at) => zoned.format(at * 1000);
@@ -19,6 +20,7 @@ export function field(description, value = "") {
   const isLong = ["lines", "list", "secret"].includes(kind); // an <input> replaces line breaks with spaces
   let input = make("input", { ...typed, type: { number: "number", moment: "datetime-local" }[kind] ?? "text", min: kind === "number" && 0 });
   if (isLong) input = make("textarea", { ...typed, rows: 3, class: kind });
+  if (kind === "lines" || kind === "secret") input.addEventListener("keydown", submitOnEnter);
   if (kind === "choice") {
     const isOpen = !isOptional && !value && choices.length > 1 && choices[0][0] !== ""; // a wrong default must not be applied by accident
     setChoices((input = make("select", common)), [...(isOpen ? [["", "Choose…"]] : []), ...choices]);
@@ -37,6 +39,13 @@ function itemFields({ name, items }) {
   return { element: make("div", {}, ...fields.map((each) => each.element)), input: { name }, read };
 }
 
+// A value rarely has several lines, so Enter works as it does in the other fields.
+function submitOnEnter(event) {
+  if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
+  event.preventDefault();
+  event.target.form.requestSubmit();
+}
+
 export const setChoices = (select, choices) => keep(select, choices, ([value]) => value, ([value, text]) => make("option", { value }, text), () => {});
 
 export function domainField(initial) {
@@ -45,14 +54,6 @@ export function domainField(initial) {
   const made = field({ name: "domain", label: "Domain", kind: choices.length ? "choice" : "text", choices, hint }, initial);
   made.element.hidden = choices.length === 1;
   return made;
-}
-
-const offsetMs = (ms) => -new Date(ms).getTimezoneOffset() * MINUTE_MS;
-const localText = (ms) => new Date(ms + offsetMs(ms)).toISOString().slice(0, 19);
-
-function offsetText(ms) {
-  const offset = offsetMs(ms);
-  return `${offset < 0 ? "-" : "+"}${new Date(Math.abs(offset)).toISOString().slice(11, 16)}`;
 }
 
 // When the clocks change, a local time occurs twice, or not at all.

@@ -91,6 +91,9 @@ export function fillFiltered(filter, lists, textsOf) {
   lists.forEach(([table], place) => table.update(found[place], (row) => row.key ?? row.name, filter.isActive(), isUnmatched && !place));
 }
 
+// The fields that have a user's own text, whose times are not converted.
+const VERBATIM = ["annotation", "command", "health command", "parameters", "result file", "setup"];
+
 // `entriesOf(row)` returns [name, spans]; see `fillSpans`. Entries without text are omitted.
 export function fieldList(entriesOf, title = "") {
   const list = make("dl");
@@ -101,12 +104,14 @@ export function fieldList(entriesOf, title = "") {
       const entries = entriesOf(row).map(([name, value], place) => [name, [value].flat().filter(Boolean), place]);
       const filled = entries.filter(([, spans]) => spans.length);
       element.hidden = filled.length === 0;
-      keep(list, filled, ([name, , place]) => `${place} ${name}`, newField, (line, [, spans]) => fillSpans(line.lastChild, spans));
+      keep(list, filled, ([name, , place]) => `${place} ${name}`, newField, fillField);
     },
   };
 }
 
 const newField = ([name]) => make("div", {}, make("dt", {}, name), make("dd", { class: "spans" }));
+const fillField = (line, [name, spans]) => fillSpans(line.lastChild, VERBATIM.includes(name) ? spans.map(verbatim) : spans);
+const verbatim = (span) => (typeof span === "string" ? { text: span, look: "verbatim" } : span);
 
 export function commandList() {
   const list = make("ul", { class: "commands" });

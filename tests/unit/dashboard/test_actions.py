@@ -106,7 +106,6 @@ async def test_a_plain_request_does_not_run_an_action(site):
         CANCEL | {"values": []},
         CANCEL | {"values": {"name": "other"}},
         {"action": "lrp/scale", "name": "web"},
-        *(CANCEL | {"utc_offset_minutes": each} for each in (1440, "60", 1.5, None)),
         {
             "action": "secret/set",
             "name": "mail",
@@ -159,13 +158,31 @@ async def test_no_event_has_the_value_of_a_secret(site):
     assert site.cluster.asked("SecretService/Set")[0].values == {"key": b" s3cr3t\n"}
 
 
-async def test_a_message_has_the_time_zone_of_the_browser(site):
+async def test_a_time_in_a_message_has_its_offset_for_the_page(site):
     add_app(site)
     add_database(site, "")
     site.cluster.calls["DatabaseService/Get"] = DomainError(Reason.RESOURCE_NOT_FOUND, "no db-2")
-    values = RESTORE | {"moment": "2999-01-01T00:00:00Z"}
-    form = {"action": "db/restore", "name": "shop-db", "values": values, "utc_offset_minutes": 345}
-    assert "2999-01-01 05:45:00+05:45 is in the future" in (await site.act(form))[-1]["error"]
+    values = RESTORE | {"moment": "2999-01-01T05:45:00+05:45"}
+    *_, result = await site.act({"action": "db/restore", "name": "shop-db", "values": values})
+    assert "2999-01-01 00:00:00+00:00 is in the future" in result["error"]
+
+
+@pytest.mark.parametrize("action", ["app/env", "app/change", "app/secret"])
+async def test_the_variable_of_a_binding_is_not_replaced_without_a_question(site, action):
+    add_app(site)
+    add_database(site, "")
+    values = {"variable": "DATABASE_URL", "value": "x"}
+    *_, result = await site.act({"action": action, "name": "shop", "values": values})
+    assert (result["result"], "the database shop-db" in result["question"]) == ("unconfirmed", True)
+    assert not site.cluster.asked("SecretService/Set")
+
+
+async def test_a_variable_does_not_replace_the_secret_of_a_service(site):
+    definition = site.cluster.calls["LrpService/Get"].desired_lrp.definition
+    definition.secrets.add(name="mail", key="key", environment_variable="MAIL")
+    values = {"variable": "MAIL", "value": "x"}
+    form = {"action": "lrp/env", "name": "web", "domain": "default", "values": values}
+    assert "secret set -d default mail key=-" in (await site.act(form))[-1]["error"]
 
 
 def test_an_action_that_can_interrupt_a_service_needs_confirmation():
