@@ -2346,6 +2346,8 @@ class ActualLrp(_message.Message):
     MAY_FINISH_REQUESTS_FIELD_NUMBER: _builtins.int
     READY_REVISION_FIELD_NUMBER: _builtins.int
     CRASH_SUMMARY_FIELD_NUMBER: _builtins.int
+    CRASHED_AT_FIELD_NUMBER: _builtins.int
+    TOTAL_CRASHES_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     index: _builtins.int
     domain: _builtins.str
@@ -2393,6 +2395,8 @@ class ActualLrp(_message.Message):
     """For a member of a database: the revision at which it last became routable. The highest one is the primary"""
     crash_summary: _builtins.str
     """`crash_reason` without the output that it quotes. Empty if it quotes none, or before cluster format 7"""
+    total_crashes: _builtins.int
+    """All of those crashes. Unlike `crash_count`, a long run does not reset it"""
     @_builtins.property
     def needs(self) -> Global___PlacementNeeds: ...
     @_builtins.property
@@ -2428,6 +2432,10 @@ class ActualLrp(_message.Message):
     @_builtins.property
     def listening(self) -> Global___Listening:
         """While RUNNING: which of its TCP ports accept connections. Unset: unknown"""
+
+    @_builtins.property
+    def crashed_at(self) -> _containers.RepeatedCompositeFieldContainer[_timestamp_pb2.Timestamp]:
+        """The last three crashes of this version at this index, oldest first"""
 
     def __init__(
         self,
@@ -2473,10 +2481,12 @@ class ActualLrp(_message.Message):
         may_finish_requests: _builtins.bool = ...,
         ready_revision: _builtins.int = ...,
         crash_summary: _builtins.str = ...,
+        crashed_at: _abc.Iterable[_timestamp_pb2.Timestamp] | None = ...,
+        total_crashes: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "failed_at", b"failed_at", "listening", b"listening", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "provenance", b"provenance", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_revision", b"adopted_revision", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "crash_count", b"crash_count", "crash_reason", b"crash_reason", "crash_summary", b"crash_summary", "crashed_on_cell_ids", b"crashed_on_cell_ids", "definition", b"definition", "definition_revision", b"definition_revision", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "failed_at", b"failed_at", "finished", b"finished", "for_balance", b"for_balance", "grants", b"grants", "health", b"health", "health_reason", b"health_reason", "index", b"index", "instance_guid", b"instance_guid", "last_cell_id", b"last_cell_id", "listening", b"listening", "makes_way_for", b"makes_way_for", "may_finish_requests", b"may_finish_requests", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "presence", b"presence", "process_guid", b"process_guid", "provenance", b"provenance", "ready_revision", b"ready_revision", "routable", b"routable", "since", b"since", "state", b"state", "stopping", b"stopping", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason", "zone", b"zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_revision", b"adopted_revision", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "crash_count", b"crash_count", "crash_reason", b"crash_reason", "crash_summary", b"crash_summary", "crashed_at", b"crashed_at", "crashed_on_cell_ids", b"crashed_on_cell_ids", "definition", b"definition", "definition_revision", b"definition_revision", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "failed_at", b"failed_at", "finished", b"finished", "for_balance", b"for_balance", "grants", b"grants", "health", b"health", "health_reason", b"health_reason", "index", b"index", "instance_guid", b"instance_guid", "last_cell_id", b"last_cell_id", "listening", b"listening", "makes_way_for", b"makes_way_for", "may_finish_requests", b"may_finish_requests", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "presence", b"presence", "process_guid", b"process_guid", "provenance", b"provenance", "ready_revision", b"ready_revision", "routable", b"routable", "since", b"since", "state", b"state", "stopping", b"stopping", "total_crashes", b"total_crashes", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason", "zone", b"zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -3498,7 +3508,7 @@ class Alert(_message.Message):
     about: _builtins.str
     """The LRP, schedule, cell, member or certificate that it is about"""
     what: _builtins.str
-    """A description in one sentence"""
+    """The cause in one line, and its fix in another"""
     @_builtins.property
     def since(self) -> _timestamp_pb2.Timestamp: ...
     @_builtins.property

@@ -9,6 +9,7 @@ from typing import TypeVar
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from diegod.models.lifecycle.autoscaling import bounds_text
+from diegod.models.lifecycle.crash_loops import crashes_of
 from diegod.models.lifecycle.instance_health import EXITED, has_crashed
 from diegod.models.lifecycle.listening import is_reachable, listening_problem
 from diegod.models.network.workload_names import name_of
@@ -190,7 +191,7 @@ def instance_view(now: float, statuses: Mapping[str, str] | None = None) -> Reco
             Column("PORTS", port_mappings),
             Column("ROUTABLE", lambda i: "yes" if is_reachable(i) else "no"),
             Column("SINCE", lambda i: since(i.since, now)),
-            Column("CRASHES", lambda i: str(i.crash_count)),
+            Column("CRASHES", lambda i: str(crashes_of(i))),
             Column("NOTE", instance_note),
             Column("ADDRESS", lambda i: i.net_info.address, wide=True),
             Column("ZONE", lambda i: i.zone, wide=True),

@@ -7,6 +7,7 @@ import asyncio
 from collections.abc import Iterable
 
 from diegod.models.errors import DomainError, Reason
+from diegod.models.lifecycle.crash_loops import crashes_of
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
@@ -62,7 +63,7 @@ class UsageOfCells:
                 row = state.actual_lrp(guid) if guid else None
                 if row is not None:
                     container.process_guid, container.index = row.process_guid, row.index
-                    container.crash_count = row.crash_count
+                    container.crash_count = crashes_of(row)
 
 
 def _selected_cells(state: StateView, request: GetUsageRequest) -> Iterable[Cell | None]:

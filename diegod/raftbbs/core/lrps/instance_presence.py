@@ -113,6 +113,7 @@ def retire_index(view: View, command: c.RetireIndex, context: CommandContext) ->
         return not_found("instance", f"{command.process_guid}/{command.index}")
     if row.state in (ActualLrp.UNCLAIMED, ActualLrp.CRASHED):
         row.crash_count, row.crash_reason, row.crash_summary = 0, "", ""
+        del row.crashed_at[:]
         return recreate_unclaimed(view, row, context)
     if not is_on_present_cell(view, row):
         return _cell_missing(row)

@@ -8,6 +8,7 @@ crash if the LRP's policy is FINISH (`models.lifecycle.instance_health`).
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.databases.members import is_database_member
 from diegod.models.errors import Reason
+from diegod.models.lifecycle.crash_loops import LOOPING_FROM
 from diegod.models.lifecycle.retirement import is_wanted
 from diegod.models.timestamps import NS_PER_S, nanoseconds, set_stamp
 from diegod.models.validation.defaults import value_of
@@ -21,6 +22,7 @@ from diegod.raftbbs.core.decision import (
     changed,
     removed,
 )
+from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.lrps.instance_rows import (
     held_by_caller,
@@ -163,6 +165,7 @@ def reject(view: View, command: c.RejectInstance, context: CommandContext) -> De
         row.placement_error = shortened(command.rejection_reason)
         row.placement_obstacle = PlacementObstacle.NO_ROOM
         return recreate_unclaimed(view, row, context)
+    _record_crash(view, row, context)
     row.crash_count += 1
     row.crash_reason, row.crash_summary = shortened(command.rejection_reason), ""
     row.state = ActualLrp.CRASHED
@@ -210,12 +213,21 @@ def _crashed(
     forgiven = was_running and _ran_long_enough(view, row, context)
     if is_failure and was_running and _passed_min_healthy(view, row, context):
         set_stamp(row.failed_at, context.at_ns)
+    if is_failure:
+        _record_crash(view, row, context)
     row.crash_count = 1 if forgiven else row.crash_count + 1
     row.crash_reason, row.crash_summary = shortened(reason), shortened(summary)
     row.state = ActualLrp.CRASHED
     row.stopping = False
     set_stamp(row.since, context.at_ns)
     return changed(row, left_cell_id=leave_cell(row))
+
+
+def _record_crash(view: View, row: ActualLrp, context: CommandContext) -> None:
+    if view.cluster_format() >= FORMAT_8:
+        row.total_crashes += 1
+        set_stamp(row.crashed_at.add(), context.at_ns)
+        del row.crashed_at[:-LOOPING_FROM]
 
 
 def _passed_min_healthy(view: View, row: ActualLrp, context: CommandContext) -> bool:

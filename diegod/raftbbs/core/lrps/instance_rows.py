@@ -69,6 +69,9 @@ def recreate_unclaimed(view: View, old: ActualLrp, context: CommandContext) -> C
     new = unclaimed(desired, old.index, context, cell_id)
     new.crash_count = old.crash_count
     new.crash_reason, new.crash_summary = old.crash_reason, old.crash_summary
+    if new.definition_revision == old.definition_revision:
+        new.crashed_at.extend(old.crashed_at)
+        new.total_crashes = old.total_crashes
     new.placement_error = old.placement_error
     new.placement_obstacle = old.placement_obstacle
     if old.crash_count:

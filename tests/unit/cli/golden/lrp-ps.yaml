@@ -50,6 +50,8 @@ listening:
 may_finish_requests: false
 ready_revision: 0
 crash_summary: ""
+crashed_at: []
+total_crashes: 0
 ---
 process_guid: web
 index: 1
@@ -96,6 +98,8 @@ listening:
 may_finish_requests: false
 ready_revision: 0
 crash_summary: ""
+crashed_at: []
+total_crashes: 0
 ---
 process_guid: web
 index: 2
@@ -148,3 +152,5 @@ listening:
 may_finish_requests: false
 ready_revision: 0
 crash_summary: ""
+crashed_at: []
+total_crashes: 0

@@ -52,6 +52,8 @@ listening:
 may_finish_requests: false
 ready_revision: 0
 crash_summary: ""
+crashed_at: []
+total_crashes: 0
 ---
 kind: instance
 name: web/1
@@ -100,6 +102,8 @@ listening:
 may_finish_requests: false
 ready_revision: 0
 crash_summary: ""
+crashed_at: []
+total_crashes: 0
 ---
 kind: instance
 name: web/2
@@ -154,6 +158,8 @@ listening:
 may_finish_requests: false
 ready_revision: 0
 crash_summary: ""
+crashed_at: []
+total_crashes: 0
 ---
 kind: task
 name: failed-one
