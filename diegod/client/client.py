@@ -42,9 +42,10 @@ from diegod.client.tasks import Tasks
 from diegod.client.users import Users
 from diegod.client.volumes import Volumes
 from diegod.config.contexts import ClusterTarget, TlsFiles, resolve
+from diegod.models.errors import DomainError
 from diegod.models.logs.period import LogPeriod
 from diegod.rpc.methods.cluster import ClusterApi
-from diegod.v1 import cluster_pb2, record_pb2, stream_pb2
+from diegod.v1 import cluster_pb2, problem_pb2, record_pb2, stream_pb2
 from diegod.v1.container_pb2 import ExecBeginning, FileTransfer, PortForward
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
 from diegod.world import Ids, RandomIds
@@ -398,6 +399,27 @@ class Client:
             cluster_pb2.GetNetworkRequest(probing_cell_id=probing_cell_id),
             self.timeout_s,
         )
+
+    async def problems(self) -> problem_pb2.ListProblemsReply:
+        """Return everything that is wrong now, and whether the cluster is healthy.
+
+        If the leader provides no list, this client computes it.
+        """
+        request = problem_pb2.ListProblemsRequest()
+        try:
+            return await ClusterApi.LIST_PROBLEMS.call(
+                self.connection.cluster, request, self.timeout_s
+            )
+        except DomainError:
+            from diegod.client.problems import compute_problems  # it is slow to import
+
+            return (await compute_problems(self))[0]
+
+    async def unnotified_problems(self) -> Sequence[problem_pb2.ClusterProblem]:
+        """Return the leader's problems, or none if notifications have a recipient."""
+        request = problem_pb2.ListProblemsRequest(unless_notified=True)
+        cluster = self.connection.cluster
+        return (await ClusterApi.LIST_PROBLEMS.call(cluster, request, self.timeout_s)).problems
 
     async def status(self, *, stale: bool = False) -> cluster_pb2.GetStatusReply:
         """Return a cluster summary: resources, their states, and shortfalls from the desired state.

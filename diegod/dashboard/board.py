@@ -9,10 +9,11 @@ the totals of each cell.
 
 import asyncio
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from diegod.dashboard.cards import (
+    PROBLEM_STATES,
     Card,
     cell_card,
     instance_card,
@@ -23,8 +24,7 @@ from diegod.dashboard.cards import (
 )
 from diegod.dashboard.volume_rows import backed_up_volume
 from diegod.models.lifecycle.canaries import canary_revision
-from diegod.status.services import ServiceState
-from diegod.v1.history_pb2 import FailingSite
+from diegod.v1.problem_pb2 import ClusterProblem
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Task, TaskSchedule
 from diegod.views.picture import COLORS, color_of, look, whereabouts
 
@@ -117,7 +117,7 @@ class Board:
         self._instances: dict[str, dict[str, ActualLrp]] = {}  # by process and guid
         self._by_guid: dict[str, ActualLrp] = {}
         self._loads: defaultdict[str, Counter[str]] = defaultdict(Counter)  # by cell
-        self.failing_sites: Mapping[str, FailingSite] = {}  # by process guid
+        self._problems: Mapping[str, ClusterProblem] = {}  # those of PROBLEM_STATES, by LRP
         self.is_large = False
         self._idle_tasks: dict[str, None] = {}  # the latest last
         self._failed_tasks: dict[str, None] = {}  # apart, so that other tasks do not displace them
@@ -166,10 +166,11 @@ class Board:
     def set_schedules(self, schedules: Iterable[TaskSchedule], now: float) -> None:
         self._set_all(SCHEDULE, {each.name: schedule_card(each, now) for each in schedules})
 
-    def set_failing_sites(self, sites: Iterable[FailingSite]) -> None:
-        before, self.failing_sites = self.failing_sites, {e.process_guid: e for e in sites}
-        for guid in {*before, *self.failing_sites}:
-            if before.get(guid) != self.failing_sites.get(guid):
+    def set_problems(self, problems: Sequence[ClusterProblem]) -> None:
+        found = {each.about: each for each in reversed(problems) if each.kind in PROBLEM_STATES}
+        before, self._problems = self._problems, found
+        for guid in {*before, *found}:
+            if before.get(guid) != found.get(guid):
                 self._note((LRP, guid))
 
     def set_cluster(self, card: Mapping[str, Any]) -> None:
@@ -193,8 +194,8 @@ class Board:
         if row is None:
             return None
         if name not in self._lrp_cards:
-            color, site = self._colors.of(key), self.failing_sites.get(key)
-            self._lrp_cards[name] = lrp_card(row, self.instances_of(key), color, site)
+            color, problem = self._colors.of(key), self._problems.get(key)
+            self._lrp_cards[name] = lrp_card(row, self.instances_of(key), color, problem)
         return self._lrp_cards[name]
 
     @property
@@ -208,20 +209,6 @@ class Board:
 
     def instances_of(self, process_guid: str) -> Collection[ActualLrp]:
         return self._instances.get(process_guid, {}).values()
-
-    def failing(self) -> dict[str, str]:
-        """Return the state of each LRP whose instances fail, by its guid."""
-        cards = ((guid, self.card((LRP, guid))) for guid in self._lrps)
-        states = ((guid, card["state"]) for guid, card in cards if card and card["is_failing"])
-        return {guid: state for guid, state in states if state is not ServiceState.FAILING}
-
-    def why_short(self, process_guid: str) -> str:
-        """Explain why an LRP fails, or has too few instances. A repeated crash has its count."""
-        card = self.card((LRP, process_guid)) or {}
-        for group in card.get("crashes", ()):
-            if group["is_current"] and group["count"] > 1:
-                return f"{group['count']} crashes: {group['reason']}"
-        return str(card.get("cause", ""))
 
     def open(self, focus: Focus | None = None) -> BoardReader:
         """Return a reader for a new browser, with all of its cards pending."""

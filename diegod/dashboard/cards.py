@@ -11,8 +11,8 @@ from diegod.dashboard.crashes import crash_groups
 from diegod.models.databases.names import PREFIX, TRIAL_PREFIX
 from diegod.models.databases.servers import is_server
 from diegod.models.git.branches import POLLER
-from diegod.models.history.failing import failing_text
 from diegod.models.lifecycle.canaries import is_canary
+from diegod.models.lifecycle.crash_loops import crashes_of
 from diegod.models.lifecycle.instance_counts import instance_counts
 from diegod.models.lifecycle.instance_health import EXITED, health_label
 from diegod.models.network.services import ZONE, names
@@ -20,9 +20,11 @@ from diegod.models.network.traffic_split import canary_share
 from diegod.models.network.workload_names import guid_of, name_of
 from diegod.models.schedules.slots import next_slot
 from diegod.models.timestamps import seconds
+from diegod.status.problems.ingress import SITE_FAILING
+from diegod.status.problems.workloads import CRASH_LOOP
 from diegod.status.services import ServiceState, service_state, why_unreachable
 from diegod.status.workload_texts import instance_ref, port_mappings, task_result
-from diegod.v1.history_pb2 import FailingSite
+from diegod.v1.problem_pb2 import ClusterProblem
 from diegod.v1.record_pb2 import (
     ActualLrp,
     Cell,
@@ -35,6 +37,7 @@ from diegod.views.records import instance_note, lrp_note, other_states, running_
 from diegod.views.schedules import outcome_now, when_text
 
 Card = Mapping[str, Any]
+PROBLEM_STATES = {CRASH_LOOP: ServiceState.CRASHING, SITE_FAILING: ServiceState.FAILING}
 
 
 def cell_card(cell: Cell) -> Card:
@@ -64,7 +67,7 @@ def instance_card(row: ActualLrp, color: int, lrp: DesiredLrp | None) -> Card:
         "memory_mb": row.needs.resources.memory_mb,
         "ports": port_mappings(row),
         "since": seconds(row.since),
-        "crashes": row.crash_count,
+        "crashes": crashes_of(row),
         "routable": row.routable,
         "note": _instance_note(row),
     }
@@ -78,20 +81,23 @@ def _instance_note(row: ActualLrp) -> str:
 
 
 def lrp_card(
-    row: DesiredLrp, instances: Collection[ActualLrp], color: int, site: FailingSite | None = None
+    row: DesiredLrp,
+    instances: Collection[ActualLrp],
+    color: int,
+    problem: ClusterProblem | None = None,
 ) -> Card:
     """Return an LRP's card.
 
-    Instances are counted here, because watched rows have no counts. `site` is set if many of the
-    LRP's requests fail.
+    Instances are counted here, because watched rows have no counts. A `problem` shows a failure
+    that the instances' present states do not.
     """
     counted = DesiredLrp()
     counted.CopyFrom(row)
     counted.counts.CopyFrom(instance_counts(instances))
     state = service_state(row, instances)
     cause = why_unreachable(row, instances) or _first_note(instances)
-    if site and state is ServiceState.RUNNING:
-        state, cause = ServiceState.FAILING, failing_text(site)
+    if problem and not state.is_failure and state is not ServiceState.STOPPED:
+        state, cause = PROBLEM_STATES[problem.kind], problem.cause
     return {
         "name": row.process_guid,
         "label": _label(row),

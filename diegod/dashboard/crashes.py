@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from diegod.models.lifecycle.crash_loops import crashes_of
 from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.timestamps import seconds
 from diegod.status.workload_texts import instance_ref
@@ -27,7 +28,7 @@ def crash_groups(instances: Iterable[ActualLrp]) -> list[Mapping[str, Any]]:
     """Group the instances by the reason of their last crash. The most frequent group is first."""
     groups: dict[str, list[ActualLrp]] = {}
     for row in sorted(instances, key=lambda row: row.index):
-        if row.crash_count and not row.finished and row.presence == ActualLrp.ORDINARY:
+        if crashes_of(row) and not row.finished and row.presence == ActualLrp.ORDINARY:
             groups.setdefault(_signature(row.crash_reason), []).append(row)
     return sorted(map(_group, groups.values()), key=lambda group: -group["count"])
 
@@ -35,7 +36,7 @@ def crash_groups(instances: Iterable[ActualLrp]) -> list[Mapping[str, Any]]:
 def _group(rows: Sequence[ActualLrp]) -> Mapping[str, Any]:
     return {
         "reason": max(rows, key=lambda row: seconds(row.since)).crash_reason,
-        "count": sum(row.crash_count for row in rows),
+        "count": sum(map(crashes_of, rows)),
         "instances": [instance_ref(row) for row in rows[:_INSTANCES_LISTED]],
         "more": max(0, len(rows) - _INSTANCES_LISTED),
         "is_current": any(has_crashed(row) or not row.routable for row in rows),
@@ -52,14 +53,6 @@ def without_reasons(text: str, instances: Iterable[ActualLrp]) -> str:
         parts = map(re.escape, re.split(r"\d+", output))
         reason = re.escape(summary + separator) + r"\d+".join(parts)
         text = re.sub(rf" \({reason}\)|: {reason}(?=$|[:)])", "", text) if summary else text
-    return text
-
-
-def without_output(text: str, instances: Iterable[ActualLrp]) -> str:
-    """Replace each crash reason that the text quotes with its summary."""
-    for row in instances:
-        if row.crash_summary:
-            text = text.replace(row.crash_reason, row.crash_summary)
     return text
 
 

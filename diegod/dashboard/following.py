@@ -2,25 +2,23 @@
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Awaitable
+from collections.abc import AsyncIterator, Awaitable, Mapping, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from diegod.dashboard.alarms import DashboardAlarm, Shortfalls, alarms
 from diegod.dashboard.apps import AppReader, ShownApp
 from diegod.dashboard.board import Board
-from diegod.dashboard.commands import command_line
-from diegod.dashboard.crashes import without_output
 from diegod.dashboard.log_excerpts import LogExcerpts
-from diegod.dashboard.rights import has_domain, read_user
+from diegod.dashboard.problem_rows import problem_row
+from diegod.dashboard.rights import read_user
 from diegod.models.errors import DomainError
+from diegod.status.network_findings import ADVICE
+from diegod.status.problems.ingress import SITE_FAILING
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.event_pb2 import WatchRequest
-from diegod.v1.record_pb2 import Cell, Change, DesiredLrp
+from diegod.v1.problem_pb2 import ClusterProblem
 from diegod.v1.user_pb2 import User
-from diegod.views.attention import Concern
-from diegod.views.cluster_health import read_health
 from diegod.world import Clock
 
 if TYPE_CHECKING:
@@ -29,9 +27,9 @@ if TYPE_CHECKING:
 _KINDS = ("cell", "actual_lrp", "desired_lrp", "task")
 _AGAIN_S = 1.0
 _ASK_S = 2.0
-_EXCERPTS_MAX = 10
+_PROBLEMS_MAX, _EXCERPTS_MAX = 100, 10
 #: To spare a large cluster, the pause between polls is this multiple of a poll's duration. The
-#: shortest of the latest polls applies, so that a single stall does not freeze the alarms.
+#: shortest of the latest polls applies, so that a single stall does not freeze the problems.
 _REST, _POLLS_COMPARED = 10, 3
 
 
@@ -40,10 +38,8 @@ class ClusterFollower:
     client: "Client"
     board: Board
     clock: Clock
-    context: str | None  # for the commands of alarms; None: the current one
+    context: str | None  # for the commands of problems; None: the current one
     is_filled: asyncio.Event = field(default_factory=asyncio.Event)
-    _short: Shortfalls = field(default_factory=Shortfalls)
-    _cells: dict[str, Cell] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self._apps = AppReader(self.client, self.board)
@@ -79,7 +75,7 @@ class ClusterFollower:
             await asyncio.sleep(_AGAIN_S)
 
     async def _ask_again(self) -> None:
-        """Poll for alarms and schedules, which no watch reports, while a browser is connected."""
+        """Poll for problems and schedules, which no watch reports, while a browser is connected."""
         durations = deque([0.0], _POLLS_COMPARED)
         while True:
             await self.board.wait_for_reader()
@@ -91,14 +87,9 @@ class ClusterFollower:
 
     async def _follow_once(self) -> None:
         self.board.begin()
-        self._cells.clear()
         async for reply in self.client.watch(WatchRequest(kinds=_KINDS)):
             for change in [*reply.rows, *reply.changes]:
                 self.board.observe(change)
-                if change.HasField("cell"):
-                    self._cells[change.cell.cell_id] = change.cell
-                    if change.verb == Change.REMOVED:
-                        del self._cells[change.cell.cell_id]
             if reply.rows_end:
                 self.board.complete()
                 self.is_filled.set()
@@ -109,60 +100,37 @@ class ClusterFollower:
         It excludes reading the logs, which an unreachable cell can delay.
         """
         client, board, began_at = self.client, self.board, self.clock.monotonic()
-        reading = read_health(client, list(self._cells.values()))
-        health, schedules = await asyncio.gather(reading, client.schedules.list())
-        reply = health.status
-        domains = await client.domains.list() if reply.stale_domains else []
-        now = self.clock.wall()
+        status, reply, schedules = await asyncio.gather(
+            client.status(), client.problems(), client.schedules.list()
+        )
         user = await read_user(client)
-        if user.role != User.ADMIN:  # only an admin can follow this advice
-            health.findings = [e for e in health.findings if e.kind != "isolation_recommended"]
-        own = {guid: row for guid, row in board.lrps.items() if has_domain(user, row.domain)}
-        board.set_failing_sites(health.ingress.failing_sites)
-        short = self._short.settled(reply, board.why_short, now, board.failing())
-        found = alarms(health, (e for e in short if e.about in own), domains, own.values(), now)
-        apps = await self._apps.read(user)
-        duration = self.clock.monotonic() - began_at
-        found = await self._with_logs(found, apps)
-        board.set_schedules(schedules, now)
-        board.set_cluster(_summary(reply) | {"alarms": [each.form(self.context) for each in found]})
+        # Only an admin can follow the advice on isolation.
+        problems = [x for x in reply.problems if x.kind != ADVICE or user.role == User.ADMIN]
+        apps = {f"app/{each.key}": each for each in await self._apps.read(user)}
+        duration, rows = self.clock.monotonic() - began_at, []
+        for number, each in enumerate(problems[:_PROBLEMS_MAX]):
+            lines = await self._log_lines(each, apps) if number < _EXCERPTS_MAX else ()
+            rows.append(problem_row(each, board.lrps, self.context, lines))
+        self._excerpts.retain({key for each in problems for key in (each.subject, each.about)})
+        board.set_problems(problems)
+        board.set_schedules(schedules, self.clock.wall())
+        omitted = reply.omitted + len(problems) - len(rows)
+        board.set_cluster(_summary(status) | {"alarms": rows, "omitted": omitted})
         return duration
 
-    async def _with_logs(
-        self, found: list[DashboardAlarm], apps: list[ShownApp]
-    ) -> list[DashboardAlarm]:
-        """Add the releases that have failed, and log lines to the first problems of workloads."""
-        failing = [n for n, x in enumerate(found) if x.page.startswith("lrp/") and x.is_serious]
-        for position in failing[:_EXCERPTS_MAX]:
-            found[position] = await self._explained(found[position])
-        failed = [(each, release) for each in apps if (release := each.failed_release)]
-        for number, (shown, release) in enumerate(failed):
-            lines = (
-                await self._excerpts.of_release(shown, release) if number < _EXCERPTS_MAX else ()
-            )
-            text = f"release {release.number} failed: {release.failure_reason}"
-            command = command_line(("app", "logs", shown.app.name, "-d", shown.app.domain))
-            concern = Concern(shown.app.name, text, command)
-            page = f"app/{shown.key}"
-            same = (page, release.commit.id[:7])  # the alarm of its deployment has no log lines
-            found = [x for x in found if not x.subject or (x.page, x.subject) != same]
-            found.append(DashboardAlarm(concern, False, page, lines))
-        self._excerpts.retain({key for each in found for key in (each.page, each.concern.about)})
-        return sorted(
-            found, key=lambda each: (not each.is_serious, not (each.is_serious or each.page))
-        )
-
-    async def _explained(self, alarm: DashboardAlarm) -> DashboardAlarm:
-        """Add log lines to an alarm. They replace the output that a crash's reason quotes."""
-        concern, lrp = alarm.concern, self.board.lrps.get(alarm.concern.about, DesiredLrp())
-        site = self.board.failing_sites.get(lrp.process_guid)
-        if site and concern.about not in self.board.failing():
-            lines = await self._excerpts.of_site(site)
-        elif lines := await self._excerpts.of_lrp(concern.about):
-            text = without_output(concern.text, self.board.instances_of(concern.about))
-            concern = replace(concern, text=text)
-        page = f"app/{lrp.domain}/{lrp.app}" if lrp.app else alarm.page
-        return replace(alarm, concern=concern, page=page, lines=lines)
+    async def _log_lines(
+        self, problem: ClusterProblem, apps: Mapping[str, ShownApp]
+    ) -> Sequence[str]:
+        """Return the log lines that explain a failing site, LRP or release."""
+        if problem.kind == SITE_FAILING and problem.about in self.board.lrps:
+            return await self._excerpts.of_site(problem.about, problem.since.seconds)
+        if problem.count and problem.about in self.board.lrps:
+            return await self._excerpts.of_lrp(problem.about)
+        app = apps.get(problem.subject)
+        if app and (release := app.failed_release):
+            same = (f"{app.key} {each}" for each in (release.number, release.commit.id[:7]))
+            return await self._excerpts.of_release(app, release) if problem.about in same else ()
+        return ()
 
 
 def _summary(reply: GetStatusReply) -> dict[str, object]:

@@ -16,8 +16,7 @@ from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds
 from diegod.v1.app_pb2 import GetAppReply, Release
-from diegod.v1.history_pb2 import FailingSite
-from diegod.v1.record_pb2 import ActualLrp, Task
+from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Task
 from diegod.v1.stream_pb2 import RetainedLog
 from diegod.views.records import instance_note
 
@@ -53,17 +52,15 @@ class LogExcerpts:
                 self._known[guid] = (row.provenance.revision, lines)
         return lines
 
-    async def of_site(self, site: FailingSite) -> Sequence[str]:
+    async def of_site(self, guid: str, since: int) -> Sequence[str]:
         """Return an exception logged since the failure began, possibly by a replaced instance."""
-        guid, since = site.process_guid, site.since.seconds
         if self._known.get(guid, (0, ()))[0] != since:
             with suppress(DomainError):  # the next poll tries again
-                self._known[guid] = since, await self._of_site(site)
+                self._known[guid] = since, await self._of_site(self._board.lrps[guid], since)
         return self._known.get(guid, (0, ()))[1]
 
-    async def _of_site(self, site: FailingSite) -> Sequence[str]:
-        name = name_of(self._board.lrps[site.process_guid])
-        replies = await self._client.list_logs(site.domain, lrp_name=name, since=site.since.seconds)
+    async def _of_site(self, lrp: DesiredLrp, since: int) -> Sequence[str]:
+        replies = await self._client.list_logs(lrp.domain, lrp_name=name_of(lrp), since=since)
         logs = [log for reply in replies for log in reply.logs if not log.deleted]
         latest: Sequence[str] = ()
         for log in sorted(logs, key=lambda log: -seconds(log.last_at))[:_SITE_LOGS_MAX]:

@@ -11,10 +11,10 @@ from diegod.models.network.maintenance import entry_for, target_of
 from diegod.models.network.route_option_text import option_texts, options_summary
 from diegod.models.network.routes import http_claim, route_name
 from diegod.models.timestamps import seconds
+from diegod.status.certificate_texts import state_text
 from diegod.v1.definition_pb2 import HttpRoute, TcpRoute
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate, IngressRouter
 from diegod.v1.record_pb2 import DesiredLrp, Domain, RouteMaintenance
-from diegod.views.ingress_texts import state_text
 
 _Row = Mapping[str, Any]
 _DEFAULT_PORTS = {"http": 80, "https": 443}

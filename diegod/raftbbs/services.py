@@ -21,6 +21,7 @@ from diegod.raftbbs.api.cluster.machines import MachineService
 from diegod.raftbbs.api.cluster.members import MemberService
 from diegod.raftbbs.api.cluster.network_status import NetworkStatusService
 from diegod.raftbbs.api.cluster.node_alarms import NodeAlarmService
+from diegod.raftbbs.api.cluster.problems import ProblemService
 from diegod.raftbbs.api.cluster.service import ClusterService
 from diegod.raftbbs.api.cluster.settings import PluginValueCheck, SettingService
 from diegod.raftbbs.api.cluster.settings_rollout import SettingsRollout
@@ -157,6 +158,11 @@ class MemberServices:
         old_nodes = OldNodes(member, clock.monotonic)
         traffic = TrafficService(MemberHandle(member), clock.monotonic)
         ingress = IngressService(MemberHandle(member), clock, old_nodes=old_nodes)
+        network = NetworkStatusService(MemberHandle(member), clock.monotonic, dialer)
+        cluster = ClusterService(MemberHandle(member), connected, dialer, self._instances)
+        problems = ProblemService(
+            MemberHandle(member), dialer, self._instances, cluster, network.get, ingress.get
+        )
         return {
             **handlers(
                 member,
@@ -183,7 +189,8 @@ class MemberServices:
             **self._routers.handlers(),
             **AccessLogRelay(MemberHandle(member), self._routers).handlers(),
             **HistoryService(MemberHandle(member), dialer, self._routers, clock).handlers(),
-            **NetworkStatusService(MemberHandle(member), clock.monotonic, dialer).handlers(),
+            **network.handlers(),
+            **problems.handlers(),
             **GitService(
                 self._git.connections, self._git.polling, self._git.poll_soon, clock, ids
             ).handlers(),

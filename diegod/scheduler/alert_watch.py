@@ -1,4 +1,4 @@
-"""Sends alert notifications. Only the active brain does so, concurrently with its main loop.
+"""Polls the list of problems, and sends its notifications. Only the active brain does so.
 
 The brain lock's record in the BBS stores which notifications were sent. An unreachable address is
 retried with backoff. After a notification, further alerts for that address are batched into one
@@ -6,6 +6,7 @@ message a minute later.
 """
 
 import asyncio
+from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -18,15 +19,16 @@ from diegod.models.errors import DomainError
 from diegod.scheduler.core.alerts.alerting import (
     AlertKey,
     cleared_alerts,
-    find_problems,
+    firing_alerts,
     prune_alerts,
     unsent_alerts,
     update_alerts,
 )
 from diegod.scheduler.core.alerts.message import message
-from diegod.scheduler.interfaces import AlertSender, BbsMemberReports, BrainBbs
+from diegod.scheduler.interfaces import AlertSender, BrainBbs, ProblemSource
 from diegod.scheduler.lock import LockLease
 from diegod.scheduler.snapshot_watch import SnapshotWatch
+from diegod.v1.problem_pb2 import ListProblemsReply
 from diegod.v1.record_pb2 import Alert
 from diegod.world import Clock, Ids
 
@@ -35,6 +37,8 @@ CHECK_EVERY_S = 10.0
 BATCH_INTERVAL_S = 60.0
 _RETRY_S, _RETRY_S_MAX = 15.0, 900.0
 _SEEN_WITHIN_S = 60.0
+#: To spare a large cluster, the pause is this multiple of the shorter of the last two polls.
+_REST, _PAUSE_S_MAX = 50, 60.0
 
 log = structlog.get_logger("diegod.scheduler")
 
@@ -52,7 +56,7 @@ class AlertWatch:
         self,
         cluster: str,
         bbs: BrainBbs,
-        members: BbsMemberReports,
+        source: ProblemSource,
         sender: AlertSender,
         clock: Clock,
         ids: Ids,
@@ -60,7 +64,7 @@ class AlertWatch:
     ) -> None:
         self._cluster = cluster
         self._bbs = bbs
-        self._members = members
+        self._source = source
         self._sender = sender
         self._clock = clock
         self._ids = ids
@@ -68,6 +72,8 @@ class AlertWatch:
         self._backoffs: dict[str, _Backoff] = {}
         self._known: list[Alert] = []
         self._cleared_since: dict[AlertKey, float] = {}
+        #: The latest list, for metrics. It is not healthy while the BBS does not provide one.
+        self.latest: ListProblemsReply | None = None
 
     async def keep(self, watch: SnapshotWatch, lease: LockLease) -> None:
         """Run while the brain holds the lock, starting from the alerts that the last brain
@@ -75,22 +81,34 @@ class AlertWatch:
         """
         await watch.catch_up(lease.token, _SEEN_WITHIN_S)
         self._known, self._cleared_since = list(watch.snapshot.alerts), {}
+        self.latest, durations = None, deque([0.0], 2)
         while True:
             try:
+                started = self._clock.monotonic()
+                reply = await self._poll()
+                durations.append(self._clock.monotonic() - started)
                 if self._sender.addresses:  # they can change while the brain runs
-                    await self._check(watch, lease)
+                    await self._check(reply, watch, lease)
             except DomainError as error:
                 log.warning("alerts.check_failed", reason=error.message)
             except Exception:  # a failure in alerting must not stop the brain
                 log.exception("alerts.failed")
-            await asyncio.sleep(self._check_every_s)
+            await asyncio.sleep(max(self._check_every_s, min(_REST * min(durations), _PAUSE_S_MAX)))
 
-    async def _check(self, watch: SnapshotWatch, lease: LockLease) -> None:
-        members = await self._members.alarms()
-        ingress = await self._members.ingress()
-        now = watch.now()
-        found = find_problems(watch.snapshot, now, members, ingress)
-        cleared = cleared_alerts(self._known, found, members, ingress)
+    async def _poll(self) -> ListProblemsReply:
+        try:
+            self.latest = await self._source.problems(has_recipients=bool(self._sender.addresses))
+        except DomainError:
+            self.latest = ListProblemsReply(problems=self.latest.problems if self.latest else ())
+            self._cleared_since = {}
+            raise
+        return self.latest
+
+    async def _check(
+        self, reply: ListProblemsReply, watch: SnapshotWatch, lease: LockLease
+    ) -> None:
+        now, found = watch.now(), firing_alerts(reply)
+        cleared = cleared_alerts(self._known, reply)
         self._cleared_since = {key: self._cleared_since.get(key, now) for key in cleared}
         alerts = update_alerts(self._known, found, self._cleared_since, now)
         await asyncio.gather(*(self._notify(each, alerts) for each in self._sender.addresses))

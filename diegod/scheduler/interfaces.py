@@ -5,11 +5,10 @@ from typing import Protocol
 
 from diegod.internal.v1.command_pb2 import Command, Outcome
 from diegod.internal.v1.ring_pb2 import ReadLoadReply, ReadLoadRequest, RenewReply, RenewRequest
-from diegod.scheduler.core.alerts.alerting import MemberReport
 from diegod.scheduler.core.convergence.callback_message import CallbackResponse
 from diegod.v1.definition_pb2 import EgressRule
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
-from diegod.v1.ingress_pb2 import GetIngressReply
+from diegod.v1.problem_pb2 import ListProblemsReply
 
 
 class BrainBbs(Protocol):
@@ -46,12 +45,9 @@ class AlertSender(Protocol):
         """Send one message. Return "" on success, or else an error that contains no secret."""
 
 
-class BbsMemberReports(Protocol):
-    async def alarms(self) -> Sequence[MemberReport]:
-        """Return the report of each BBS member. Raise DomainError if none responds."""
-
-    async def ingress(self) -> GetIngressReply | None:
-        """Return the routers' status reports, or None if the BBS leader does not provide them."""
+class ProblemSource(Protocol):
+    async def problems(self, *, has_recipients: bool) -> ListProblemsReply:
+        """Return the cluster's problems. Raise DomainError if the BBS does not respond."""
 
 
 class CallbackSender(Protocol):

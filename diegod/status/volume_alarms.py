@@ -56,6 +56,8 @@ _WARNING_KINDS = (
     ReplicationAlarm.SET_ASIDE,
     ReplicationAlarm.NO_QUORUM,
 )
+#: The loss of a cell causes these, and so does its restart.
+AFTER_LOSS = (ReplicationAlarm.FAILING_OVER, ReplicationAlarm.COPIES, ReplicationAlarm.UNAVAILABLE)
 
 
 def alarms_of(
@@ -64,12 +66,13 @@ def alarms_of(
     now: float,
     needed_cells: Collection[str] = (),
     obstacles: Obstacles = _NONE,
-) -> Iterator[tuple[VolumeFolder, Alarm]]:
-    """Yield each alarm with its directory. `needed_cells`: see `status.quorum`."""
+) -> Iterator[Alarm]:
+    """Yield a volume's alarms. `needed_cells`: see `status.quorum`."""
 
     def is_present(cell_id: str) -> bool:
         return (cell := cell_of(cell_id)) is not None and cell.state == Cell.PRESENT
 
+    alarms = []
     for folder in () if volume.shared or volume.removing else volume.folders:
         found = [*directory_alarms(volume, folder, is_present, now, obstacles)]
         if folder.HasField("refill") or not folder.replication.active:
@@ -79,9 +82,14 @@ def alarms_of(
             what = f"{about} is at risk: {quorum_risk(needed)}"
             kind = ReplicationAlarm.NO_QUORUM
             found.append(Alarm(kind=kind, about=about, what=what, fix=QUORUM_FIX, is_warning=True))
-        yield from ((folder, each) for each in found)
-    for alarm in (*set_aside_alarms(volume), *local_backup_alarms(volume)):
-        yield VolumeFolder(), alarm
+        cells = filter(None, map(cell_of, (folder.cell_id, *_cells_of(folder))))
+        lost_at = [each.since for each in cells if each.state == Cell.MISSING]
+        for alarm in (x for x in found if lost_at and x.kind in AFTER_LOSS):
+            alarm.since.CopyFrom(max((*lost_at, folder.replication.failover.since), key=seconds))
+        alarms += found
+    for alarm in (*alarms, *set_aside_alarms(volume), *local_backup_alarms(volume)):
+        alarm.subject, alarm.subject_domain = f"volume/{volume.name}", volume.domain
+        yield alarm
 
 
 def local_backup_alarms(volume: Volume) -> Iterator[Alarm]:
@@ -237,7 +245,7 @@ def _without_subject(
         )
     last = state.last_failover
     if last.HasField("at") and now - seconds(last.at) < RECENT_FAILOVER_S:
-        yield Alarm(kind=ReplicationAlarm.FAILED_OVER, what=promotion_text(last))
+        yield Alarm(kind=ReplicationAlarm.FAILED_OVER, what=promotion_text(last), since=last.at)
 
 
 def _of_failover(volume: Volume, folder: VolumeFolder, is_present: IsPresent, now: float) -> Alarm:

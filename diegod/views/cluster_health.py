@@ -1,35 +1,40 @@
-"""Reads everything that the health verdict (`diegod.status.health`) depends on."""
+"""Reads the list of problems, with the state of the machines that its commands need too."""
 
 from collections.abc import Sequence
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from diegod.models.errors import DomainError
-from diegod.status.health import ClusterHealth
-from diegod.status.network_findings import isolation_advice, network_findings
+from diegod.status.problems.machines import unknown_problem
+from diegod.v1.cluster_pb2 import GetNetworkReply, GetStatusReply
+from diegod.v1.ingress_pb2 import GetIngressReply
+from diegod.v1.problem_pb2 import ClusterProblem
 from diegod.v1.record_pb2 import Cell
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
 
-async def read_health(client: "Client", cells: Sequence[Cell] | None = None) -> ClusterHealth:
-    """Read the inputs of the health verdict.
+@dataclass
+class ClusterHealth:
+    status: GetStatusReply
+    cells: Sequence[Cell] = ()
+    network: GetNetworkReply = field(default_factory=GetNetworkReply)
+    ingress: GetIngressReply = field(default_factory=GetIngressReply)
+    problems: Sequence[ClusterProblem] = ()
 
-    A caller that watches the cells can pass them as `cells`. Raises DomainError if no member
-    responds.
-    """
+
+async def read_health(client: "Client") -> ClusterHealth:
+    """Raises DomainError if no member responds. Anything else that is unreadable is a problem."""
     health = ClusterHealth(await client.status())
+    health.problems = (await client.problems()).problems
     if health.status.cells:
-        health.cells = cells or [each.cell for each in await client.cells.list()]
-        try:
-            network = health.network = await client.network()
-            advice = isolation_advice(network, health.cells)
-            health.findings = [*network_findings(network, health.cells), *advice]
-        except DomainError as error:
-            health.read_errors.append(f"could not read the state of the network: {error.message}")
-    if health.status.bbs.leader_id:
-        try:
+        health.cells = [each.cell for each in await client.cells.list()]
+    try:
+        if health.status.bbs.leader_id:
             health.ingress = await client.ingress.get()
-        except DomainError as error:
-            health.read_errors.append(f"could not read the state of the routers: {error.message}")
+            health.network = await client.network() if health.cells else health.network
+    except DomainError as error:
+        cause = f"could not read the state of the routers and the network: {error.message}"
+        health.problems = [unknown_problem(cause), *health.problems]
     return health

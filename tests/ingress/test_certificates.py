@@ -134,7 +134,9 @@ def _check_that_a_file_wins(site: Site) -> None:
         lambda: served_certificate(site.https_port, name).issuer == "*.apps.example.com",
         _WAIT_S,
     )
-    until("the alarm", lambda: "own expires in 2d: replace" in site.run("status").out, _WAIT_S)
+    until(
+        "the alarm", lambda: "own expires in 2d. To fix: replace" in site.run("status").out, _WAIT_S
+    )
     url = f"http://127.0.0.1:{site.router.health_port}/metrics"
     with urllib.request.urlopen(url, timeout=30) as reply:
         metrics = reply.read().decode()

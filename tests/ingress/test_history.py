@@ -134,8 +134,9 @@ async def test_after_a_restart_the_dashboard_explains_a_bad_release(tmp_path_fac
             push(dev, tmp_path / "shop", has_bug=True)
             deployed_at = time.time()
             until("a notification", lambda: "after release 2" in str(notifications), 2 * WAIT_S)
-        status = dev.run("status", "--check").succeeded().out
-        assert re.search(r"failing site +shop: \d\d% .* after release 2", status)
+        checked = dev.run("status", "--check")
+        assert checked.status == 1
+        assert re.search(r"problem .* site shop: \d\d% .* after release 2", checked.out)
         results.append(get(second.port, "/kill"))
         until("the crash is recorded", lambda: stats(dev, "shop")["total"]["restarts"], WAIT_S)
 
@@ -176,6 +177,7 @@ async def check_dashboard(dev, directory, began_at):
             )
             await tab.shows("[aria-label=Apps]", "failing", within_s=WAIT_S)
             await tab.click("shop", "#alarms")
+            await tab.shows("#own-problems", "of its requests fail")
             shown = ("release 2", "shop/0", "crash: ", "router router-1 has no samples")
             await tab.shows(".history", *shown, within_s=WAIT_S)
             await tab.drag(".chart svg", 0.3, 0.99)

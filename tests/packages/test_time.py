@@ -161,7 +161,7 @@ def test_a_cluster_stays_healthy_for_a_year_without_growing_tables(site):
         print(day, sizes[day])
 
     wait_until_healthy(m1, voters=1)
-    assert "alarm" not in m1.run("diegod status").stdout
+    m1.run("diegod status --check")
     assert len(m1.run("diegod backup ls -o name").stdout.split()) == 3
     assert m1.run("diegod volume backups data").stdout.count("off-site") == 3
     m1.run("diegod backup verify")

@@ -12,6 +12,7 @@ _SOURCES = (
     "diegod/telemetry/endpoint.py",
     "diegod/node/metrics/health.py",
     "diegod/node/metrics/cluster_metrics.py",
+    "diegod/node/metrics/problem_metrics.py",
     "diegod/node/metrics/cell_metrics.py",
     "diegod/node/metrics/volume_metrics.py",
     "diegod/node/metrics/role_health.py",

@@ -22,10 +22,9 @@ from diegod.models.network.host_port import translated
 from diegod.models.network.peer_problems import is_intended
 from diegod.node.setup.path_probe import PathQuery, PathReport, probe_paths
 from diegod.security.tokens import decode
-from diegod.status.health import ClusterHealth
 from diegod.status.peer_findings import named, peer_findings
 from diegod.v1.record_pb2 import Cell, NetworkNode
-from diegod.views.cluster_health import read_health
+from diegod.views.cluster_health import ClusterHealth, read_health
 
 if TYPE_CHECKING:
     from diegod.client import Client

@@ -19,10 +19,9 @@ from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import FAILED, NOT_FOUND, REFUSED, USAGE, CliError
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
-from diegod.status.health import ClusterHealth
 from diegod.status.workload_texts import instance_ref
 from diegod.views.brain_view import read_rows
-from diegod.views.cluster_health import read_health
+from diegod.views.cluster_health import ClusterHealth, read_health
 from diegod.views.tables import Column, RecordView
 
 if TYPE_CHECKING:

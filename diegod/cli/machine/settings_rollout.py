@@ -10,8 +10,8 @@ from diegod.config.cluster_keys import MESH, cluster_key
 from diegod.models.network.encryption import AUTO, OFFERED, WIREGUARD, WIREGUARD_BLOCKED
 from diegod.v1.record_pb2 import NetworkNode
 from diegod.v1.setting_pb2 import RoleSettings
-from diegod.views.cluster_health import read_health
 from diegod.views.handshakes import await_handshakes
+from diegod.views.problems import problem_line
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -53,8 +53,8 @@ async def offer_mesh_first(session: Session, client: "Client", mesh: str, wait_s
     if not wait_s or is_unchanged or mesh == OFFERED or not has_opposite:
         return
     if mesh == WIREGUARD:  # with "offered", these machines would send plain text
-        found = (await read_health(client)).problems
-        _require_none("is unchanged", [e.line for e in found if e.kind == WIREGUARD_BLOCKED])
+        found = (x for x in (await client.problems()).problems if x.kind == WIREGUARD_BLOCKED)
+        _require_none("is unchanged", [*map(problem_line, found)])
     session.say(f'{MESH}: set to "offered" first, so that the machines stay connected')
     await client.settings.set(MESH, [OFFERED], cause=_CAUSE)
     try:

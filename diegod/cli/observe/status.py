@@ -1,6 +1,6 @@
 """`diegod status`: prints a one-screen summary of the cluster's health."""
 
-from collections.abc import Awaitable, Iterator, Sequence
+from collections.abc import Awaitable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import asdict
 from functools import partial
@@ -21,33 +21,24 @@ from diegod.deploy.databases.summary import DatabaseSummary, definition_alarms, 
 from diegod.models.cluster.alarms import alarm_text
 from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.errors import DomainError
+from diegod.models.hints.lists import SHOWN_MAX, listed
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION
 from diegod.specs.json_form import json_form
+from diegod.status.certificate_texts import certificate_text
+from diegod.status.network_findings import isolation_advice, network_findings
 from diegod.status.peer_findings import NetworkFinding
+from diegod.status.problems.from_alarms import problem_of
 from diegod.status.replicas import highest_lag_ms
 from diegod.v1.brain_pb2 import Crowding
 from diegod.v1.cell_pb2 import ControlCellRequest
-from diegod.v1.cluster_pb2 import GetStatusReply, LrpShortfall
+from diegod.v1.cluster_pb2 import Alarm, GetStatusReply, LrpShortfall
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Cell
 from diegod.v1.volume_pb2 import VolumeStatus
-from diegod.views.attention import (
-    SHOWN_MAX,
-    Concern,
-    blocked_concerns,
-    counted,
-    ingress_concerns,
-    listed,
-    missing_cells,
-    network_concerns,
-    site_concerns,
-    told,
-    verdict_concerns,
-)
 from diegod.views.cluster_health import read_health
 from diegod.views.databases import status_fields
 from diegod.views.explain_text import together
-from diegod.views.ingress_texts import certificate_text
+from diegod.views.problems import is_critical, problem_fields, problem_form
 from diegod.views.records import since
 from diegod.views.tables import Column, RecordView
 
@@ -88,11 +79,10 @@ async def status(
     """Show a summary of the cluster's health.
 
     Shows the BBS leader, the active brain, the number of cells, tasks and instances in each state,
-    LRPs with too few instances, operations on hold, machines that cannot reach each other,
-    failing sites, databases, and alarms. Start here to troubleshoot a cluster.
+    the databases, and each problem with its next command. Start here to troubleshoot a cluster.
 
-    The cluster is healthy if its members, brain, cells, routers and network work. A failing
-    workload does not make it unhealthy.
+    The cluster is healthy if its machines work, every workload can serve, every database accepts
+    writes, and data is protected as it was set up to be. Warnings and previews do not count.
 
     Examples:
         diegod status
@@ -108,26 +98,29 @@ async def status(
             await _accept_loss(session, uncached, yes)
         client = await stack.enter_async_context(uncached.cached_reads(partial(_reads, is_read)))
         health = await read_health(client)
-        reply, ingress, findings = health.status, health.ingress, health.findings
-        reply.bbs.alarms.extend(client.connection.endings())
-        domains = await client.domains.list() if reply.stale_domains else []
-        missing = [cell for cell in health.cells if cell.state == Cell.MISSING]
+        reply, ingress = health.status, health.ingress
+        own = [Alarm(kind="certificate", what=each) for each in client.connection.endings()]
         crowded = await _crowded(client) if is_read and reply.brain_id else []
         volumes = await _replicated_volumes(client, health.cells)
         stored = await _databases(client)
     databases = None if stored is None else [*map(summary_of, stored)]
-    for alarm in (alarm for each in stored or () for alarm in definition_alarms(each)):
-        reply.bbs.known_alarms.append(alarm)
-        reply.bbs.alarms.append(alarm_text(alarm))
+    own += (alarm for each in stored or () for alarm in definition_alarms(each))
+    reply.bbs.known_alarms.extend(own)
+    reply.bbs.alarms.extend(map(alarm_text, own))
+    problems = [*health.problems, *map(problem_of, own)]  # only this client knows these warnings
+    is_healthy = not any(map(is_critical, problems))
     if not is_read:
+        findings = [*network_findings(health.network, health.cells)]
+        findings += isolation_advice(health.network, health.cells)
         of_network = {**json_form(health.network), "findings": [_form(each) for each in findings]}
         view: RecordView[GetStatusReply] = RecordView(
             columns=[],
             name=lambda reply: reply.bbs.cluster_id,
             form=lambda reply: {
                 **json_form(reply),
-                "healthy": health.is_healthy,
-                "problems": [asdict(each) for each in health.problems],
+                "healthy": is_healthy,
+                "problems": [problem_form(each) for each in problems if is_critical(each)],
+                "warnings": [problem_form(each) for each in problems if not is_critical(each)],
                 "network": of_network,
                 "ingress": json_form(ingress),
                 "replicated_volumes": [
@@ -138,25 +131,20 @@ async def status(
         )
         print_row(session, view, reply)
     else:
-        concerns = [*verdict_concerns(health.problems)]
-        concerns += site_concerns(ingress.failing_sites, now)
-        concerns += [*missing_cells(missing, now), *blocked_concerns(reply, domains, now)]
-        concerns += [Concern("not spread", together(each)) for each in crowded[:SHOWN_MAX]]
-        concerns += told(reply, now)
-        concerns += network_concerns(findings)
-        concerns += ingress_concerns(ingress, now)
         fields = [*_fields(reply, now), *summary_fields(volumes, reply)]
         if databases is None:
             fields.append(("databases", "unknown: they could not be read"))
         fields += status_fields(databases or (), now, SHOWN_MAX)
         fields += _ingress_fields(ingress, now, session.output)
-        print_fields([*fields, *((each.about, each.line) for each in concerns)])
+        fields += (("not spread", together(each)) for each in crowded[:SHOWN_MAX])
+        fields += problem_fields(problems, now, shows_all=session.output is Output.WIDE)
+        print_fields(fields)
         if reply.short_lrps:
             print()
             print_rows(session, _SHORTFALLS, list(reply.short_lrps))
     if not reply.bbs.leader_id:
         raise CliError(f"{reply.bbs.member_id} has no leader", NO_ANSWER)
-    if check and not health.is_healthy:
+    if check and not is_healthy:
         raise CliError("the cluster is not healthy", FAILED)
 
 
@@ -164,7 +152,8 @@ def _reads(with_crowded: bool, client: "Client") -> Iterator[Awaitable[object]]:
     async def volumes() -> None:
         await _replicated_volumes(client, [each.cell for each in await client.cells.list()])
 
-    yield from (client.network(), client.ingress.get(), volumes(), _databases(client))
+    yield from (client.problems(), client.network(), client.ingress.get())
+    yield from (volumes(), _databases(client))
     if with_crowded:
         yield _crowded(client)
 
@@ -244,15 +233,21 @@ def _fields(reply: GetStatusReply, now: float) -> Iterator[tuple[str, str]]:
     yield "bbs", f"leader {bbs.leader_id or 'none'}, {connected} of {len(bbs.members)} members"
     yield "brain", reply.brain_id or "none is active: nothing is placed, moved or repaired"
     yield "revision", f"{reply.revision} of epoch {bbs.epoch}"
-    yield "cells", counted(reply.cells)
-    yield "tasks", counted(reply.tasks)
+    yield "cells", _counted(reply.cells)
+    yield "tasks", _counted(reply.tasks)
     if reply.tasks.get("COMPLETED"):
         yield "oldest finished task", f"{since(reply.oldest_ended_task, now)} ago"
     yield "expired tasks", str(reply.collected_tasks)
     yield "LRPs", f"{reply.lrps}, {reply.short_lrps_total} with too few instances"
-    yield "instances", counted(reply.instances)
+    yield "instances", _counted(reply.instances)
+    if reply.rollouts:
+        yield "rollouts", f"{listed(reply.rollouts)}   diegod explain NAME"
     if reply.HasField("backups"):
         yield from backup_fields(reply.backups, now, SHOWN_MAX)
+
+
+def _counted(counts: Mapping[str, int]) -> str:
+    return ", ".join(f"{counts[state]} {state}" for state in sorted(counts)) or "none"
 
 
 def _ingress_fields(

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 
 from diegod.security.hosts import split_address
-from diegod.status.health import ClusterHealth
+from diegod.views.cluster_health import ClusterHealth
 
 
 @dataclass

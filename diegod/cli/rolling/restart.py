@@ -20,10 +20,9 @@ from diegod.models.errors import DomainError
 from diegod.models.hints.printable import one_line
 from diegod.models.replication.directories import is_replicated
 from diegod.rpc.methods.cluster import ClusterApi
-from diegod.status.health import ClusterHealth
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusRequest, GetStatusReply
 from diegod.v1.record_pb2 import ActualLrp
-from diegod.views.cluster_health import read_health
+from diegod.views.cluster_health import ClusterHealth, read_health
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -48,7 +47,7 @@ class RollingRestart:
 
     async def require_health(self, health: ClusterHealth) -> None:
         """Require a healthy cluster. Call this before the first machine."""
-        if found := obstacles(health, health.status, self.ignored):
+        if found := obstacles(health, health, self.ignored):
             flags = " ".join(dict.fromkeys(f"--ignore {each.kind}" for each in found))
             message = f"the cluster is not healthy. Fix the problems above, or add: {flags}"
             raise CliError(message, FAILED, [*map(str, found)])
@@ -86,10 +85,11 @@ class RollingRestart:
             self.session.say(f"warning: {each}")
         return stops
 
-    async def begin(self, name: str) -> GetStatusReply:
-        """Wait for health, and return the status for `verify`."""
-        await self._wait(f"before the {self.operation} of {name}", await self.client.status(), 0)
-        return await self._require_quorum_without(name)
+    async def begin(self, name: str) -> ClusterHealth:
+        """Wait for health, and return it for `verify`."""
+        await self._wait(f"before the {self.operation} of {name}", None, 0)
+        await self._require_quorum_without(name)
+        return await read_health(self.client)
 
     async def release_member(self, name: str) -> None:
         """Prepare the machine's BBS member for the restart.
@@ -101,12 +101,12 @@ class RollingRestart:
             await self._move_leadership(name)
 
     async def verify(
-        self, machine: MachineInstaller, before: GetStatusReply, units: Collection[str]
+        self, machine: MachineInstaller, before: ClusterHealth, units: Collection[str]
     ) -> None:
         """Wait until the cluster is stable. The machine's `units` must run all that time."""
         name, when = machine.shell.node_id, f"after the {self.operation}"
         started = await machine.running_units()
-        member = next((each for each in before.bbs.members if each.member_id == name), None)
+        member = next((x for x in before.status.bbs.members if x.member_id == name), None)
         await self._wait(f"{when} of {name}", before, self.stable_s, member)
         running = await machine.running_units()
         for unit in units:
@@ -153,11 +153,16 @@ class RollingRestart:
         ]
 
     async def _wait(
-        self, when: str, before: GetStatusReply, stable_s: float, member: BbsMember | None = None
+        self,
+        when: str,
+        before: ClusterHealth | None,
+        stable_s: float,
+        member: BbsMember | None = None,
     ) -> None:
         async def check() -> list[UpgradeObstacle]:
-            found = obstacles(await read_health(self.client), before, self.ignored)
-            return found or (await self._lag_of(member, before) if member else [])
+            health = await read_health(self.client)
+            found = obstacles(health, before or health, self.ignored)
+            return found or (await self._lag_of(member, before.status) if member and before else [])
 
         found = await wait_until_stable(check, self.report, stable_s=stable_s, wait_s=self.wait_s)
         if found:

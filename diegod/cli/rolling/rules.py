@@ -4,10 +4,10 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 from diegod.cli.remote.inventory import ClusterMachine
-from diegod.models.network.encryption import UNENCRYPTED
-from diegod.status.health import ClusterHealth
 from diegod.v1.cluster_pb2 import GetBbsStatusReply, GetStatusReply
 from diegod.v1.record_pb2 import ActualLrp
+from diegod.views.cluster_health import ClusterHealth
+from diegod.views.problems import is_critical, problem_line
 
 _REDUNDANT_VOTERS = 3
 
@@ -46,17 +46,19 @@ def is_needed_for_api(bbs: GetBbsStatusReply, node_id: str) -> bool:
 
 
 def obstacles(
-    health: ClusterHealth, before: GetStatusReply, ignored: Collection[str]
+    health: ClusterHealth, before: ClusterHealth, ignored: Collection[str]
 ) -> list[UpgradeObstacle]:
     """Return the problems that block the next machine.
 
-    `before` is the status from before the last machine was upgraded. One domain's database must not
-    block the upgrade of the cluster. Nor must unencrypted traffic, which an upgrade can fix.
+    `before` is from before the last machine was restarted. A workload's own failure blocks nothing,
+    but the loss of instances that worked until then does.
     """
-    of_domains = (each.kind for each in health.status.bbs.known_alarms if each.domain)
-    ignored = {*ignored, *of_domains, UNENCRYPTED}
-    found = [UpgradeObstacle(each.kind, each.line) for each in health.problems]
-    found += _lost_instances(health.status, before)
+    blocking = (each for each in health.problems if each.blocks_restarts)
+    found = [UpgradeObstacle(each.kind, problem_line(each)) for each in blocking]
+    failed = [x for x in before.problems if x.source == "workload" and (x.count or is_critical(x))]
+    failed += (each for each in health.problems if each.is_of_preview)
+    excused = {subject for each in failed for subject in (each.subject, *each.affected)}
+    found += _lost_instances(health.status, before.status, excused)
     return [each for each in found if each.kind not in ignored]
 
 
@@ -75,13 +77,15 @@ def unexpected_stops(before: Iterable[ActualLrp], after: Iterable[ActualLrp]) ->
     return stops
 
 
-def _lost_instances(now: GetStatusReply, before: GetStatusReply) -> Iterator[UpgradeObstacle]:
+def _lost_instances(
+    now: GetStatusReply, before: GetStatusReply, excused: Collection[str]
+) -> Iterator[UpgradeObstacle]:
     """Yield an obstacle for each LRP that lacks instances now, but did not before."""
     known = {each.process_guid for each in before.short_lrps}
     is_truncated = before.short_lrps_total > len(known)
     if not is_truncated:
         for each in now.short_lrps:
-            if (name := each.process_guid) not in known:
+            if (name := each.process_guid) not in known and f"lrp/{name}" not in excused:
                 text = f"LRP {name} has {each.running} of {each.desired} instances"
                 yield UpgradeObstacle("instances", f"{text}. Run: diegod explain {name}")
     elif (more := now.short_lrps_total - before.short_lrps_total) > 0:

@@ -17,12 +17,12 @@ from diegod.models.network.route_option_text import options_summary
 from diegod.models.network.routes import claims, http_claim
 from diegod.models.network.workload_names import name_of
 from diegod.specs.json_form import json_form
+from diegod.status.certificate_texts import route_certificate_text
 from diegod.v1.definition_pb2 import HttpRoute
 from diegod.v1.domain_pb2 import DomainStatus
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import DesiredLrp
-from diegod.views.ingress_findings import certificate_findings, router_findings
-from diegod.views.ingress_texts import route_certificate_text
+from diegod.views.problems import problem_line
 from diegod.views.records import identity_columns, running_of
 from diegod.views.tables import Column, RecordView
 
@@ -96,13 +96,14 @@ async def ls(session: Session) -> None:
         rows = [row for lrp in lrps for row in _routes(lrp)]
         rows += _automatic(lrps, ingress, {row.route for row in rows})
         rows = _with_maintenance(rows, await client.domains.list() if rows else [])
+        problems = (await client.problems()).problems if ingress.routers else []
     now = session.clock.wall()
     rows = _with_certificates(rows, lrps, ingress, now)
     print_rows(session, _VIEW, sorted(rows, key=lambda each: each.route))
-    for finding in certificate_findings(ingress, now):
-        session.say(f"certificate {finding}")
-    for finding in router_findings(ingress, now):
-        session.say(f"router {finding}")
+    for each in problems:
+        if each.source in ("router", "emitter"):
+            each.ClearField("command")  # it is this command
+            session.say(problem_line(each))
 
 
 def _routes(lrp: DesiredLrp) -> Iterator[RouteRow]:

@@ -8,9 +8,8 @@ from typing import TYPE_CHECKING
 from diegod.cli.terminal.session import Session
 from diegod.models.hints.printable import one_line
 from diegod.models.network.encryption import UNENCRYPTED
-from diegod.status.health import ClusterHealth
 from diegod.v1.record_pb2 import PeerProblem
-from diegod.views.cluster_health import read_health
+from diegod.views.cluster_health import ClusterHealth, read_health
 from diegod.views.handshakes import await_handshakes
 
 if TYPE_CHECKING:

@@ -14,8 +14,7 @@ from diegod.cli.rolling.rules import (
 )
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.models.cluster.oldest_release import INSTALL_FIRST, TOO_OLD, is_old_version
-from diegod.status.health import ClusterHealth
-from diegod.views.cluster_health import read_health
+from diegod.views.cluster_health import ClusterHealth, read_health
 
 
 @dataclass(kw_only=True)

@@ -24,8 +24,7 @@ from diegod.cli.upgrade.group import app
 from diegod.cli.upgrade.packages import replacement_of_this_program, run_unpacked
 from diegod.cli.upgrade.rolling import RollingUpgrade
 from diegod.models.hints.printable import one_line
-from diegod.status.health import ClusterHealth
-from diegod.views.cluster_health import read_health
+from diegod.views.cluster_health import ClusterHealth, read_health
 from diegod.views.tables import Column, RecordView
 
 

@@ -1,13 +1,14 @@
-// Selects the page to show, and draws the alarms and the connection status above it.
+// Selects the page to show, and draws the problems and the connection status above it.
 import { appPage } from "./app_page.js";
 import { appsPage } from "./apps.js";
 import { databasePage, databasesPage } from "./databases.js";
-import { command, keep, make, say, set } from "./elements.js";
+import { say, set } from "./elements.js";
 import { heading, page as pageOf } from "./layout.js";
 import * as lists from "./lists.js";
 import { newAppPage } from "./new_app.js";
 import { overviewPage } from "./overview.js";
 import { picture } from "./picture.js";
+import { fillProblems, problemsOf } from "./problems.js";
 import { projectPage } from "./projects.js";
 import { counted } from "./quantities.js";
 import { certificatePage, certificatesPage, routePage, routersPage, routesPage } from "./routes.js";
@@ -23,8 +24,10 @@ const main = document.getElementById("main");
 const alarmPart = document.getElementById("alarms");
 const alarmCount = alarmPart.querySelector("span");
 const alarmList = alarmPart.querySelector("ul");
+const ownList = document.getElementById("own-problems");
 const connection = document.getElementById("connection");
 let page = null;
+let address = "";
 let title = "";
 let state = "connecting";
 
@@ -73,6 +76,7 @@ function open(isFirst) {
   const [kind, ...rest] = location.hash.replace(/^#\/?/, "").split("?")[0].split("/").map(decoded);
   const [section, create] = (rest.length ? detailPages : listPages).get(kind) ?? listPages.get("");
   if (page?.showTab?.(kind, rest)) return redraw();
+  address = rest.length ? [kind, ...rest].join("/") : "";
   page?.close?.();
   focusOn(rest.length && ["lrp", "cell"].includes(kind) ? { [kind]: rest[0] } : {});
   page = create(rest.join("/"), isFirst);
@@ -91,32 +95,21 @@ function open(isFirst) {
 
 function draw(names) {
   page.update(names);
-  const { alarms = [], silence = "" } = cluster();
-  const count = alarms.length ? counted(alarms.length, "item needs", "items need") : "Nothing needs";
-  say(alarmCount, "leader" in cluster() ? `${count} attention` : "…");
-  document.title = `${alarms.length ? `(${alarms.length}) ` : ""}${title} · diegod`;
-  const alike = Map.groupBy(alarms, (each) => `${each.about} ${each.command}`);
-  const keys = new Map([...alike].flatMap(([key, group]) => group.map((each, place) => [each, `${place} ${key}`])));
-  keep(alarmList, alarms, (each) => keys.get(each), newAlarm, fillAlarm);
+  const { alarms = [], omitted = 0, silence = "" } = cluster();
+  const total = alarms.length + omitted;
+  const isKnown = "leader" in cluster() && state === "live" && !silence;
+  const count = total ? counted(total, "item needs", "items need") : "Nothing needs";
+  say(alarmCount, total || isKnown ? `${count} attention` : "leader" in cluster() ? "Problems are unknown" : "…");
+  document.title = `${total ? `(${total}) ` : ""}${title} · diegod`;
+  fillProblems(alarmList, alarms);
+  fillProblems(ownList, alarmPart.open ? [] : problemsOf(alarms, address));
   set(connection, "class", state === "live" && !silence ? "live" : "broken");
   say(connection, { live: silence ? `not live: ${silence}` : "live", connecting: "connecting", ended: DISCONNECTED }[state]);
 }
 
-function newAlarm(alarm) {
-  const about = make("strong", {}, alarm.page ? make("a", { href: `#/${alarm.page}` }, alarm.about) : alarm.about);
-  const lines = make("pre", { "aria-label": `Last log lines of ${alarm.about}`, tabindex: "0" });
-  return make("li", {}, about, make("span"), ...(alarm.command ? [command(alarm.command)] : []), lines);
-}
-
-function fillAlarm(line, alarm) {
-  set(line, "class", alarm.serious && "serious");
-  say(line.children[1], alarm.text);
-  say(line.lastChild, alarm.lines?.join("\n") ?? "");
-  line.lastChild.hidden = !alarm.lines?.length;
-}
-
 if (await openSession(main)) {
   addEventListener("hashchange", () => open(false));
+  alarmPart.addEventListener("toggle", redraw);
   open(true);
   follow(draw, (now) => {
     state = now;

@@ -1,4 +1,4 @@
-"""Computes the active brain's cluster metrics: workloads by state, and problems.
+"""Computes the active brain's cluster metrics: workloads by state, and the leader's problems.
 
 They are counted on each scrape, in batches, so that the brain's event loop is never blocked long.
 Instances that are running and routable are counted without reading their rows.
@@ -9,20 +9,18 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
 from typing import TypeVar
 
+from diegod.models.schedules.hung_runs import last_task_guids
+from diegod.models.timestamps import seconds
+from diegod.node.metrics.problem_metrics import problem_metrics
 from diegod.node.metrics.volume_metrics import volume_metrics
-from diegod.scheduler.core.alerts.problems import (
-    LastRunOutcome,
-    hung_run,
-    is_looping,
-    last_run_outcome,
-    missing_instances,
-)
-from diegod.scheduler.core.alerts.volumes import VOLUME_AT_RISK, volume_alerts
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.telemetry.health import Figure, Measured
+from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.problem_pb2 import ListProblemsReply
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Task
 
 _PORTION = 5_000
+_ENDED = (Task.COMPLETED, Task.RESOLVING)
 
 T = TypeVar("T")
 
@@ -33,8 +31,12 @@ class ClusterFigures:
     `view` returns the latest snapshot and the current time, or None while another brain is active.
     """
 
-    def __init__(self, view: Callable[[], tuple[ClusterSnapshot, float] | None]) -> None:
-        self._view = view
+    def __init__(
+        self,
+        view: Callable[[], tuple[ClusterSnapshot, float] | None],
+        problems: Callable[[], ListProblemsReply | None] = lambda: None,
+    ) -> None:
+        self._view, self._problems = view, problems
         # By schedule; retained after its tasks are deleted.
         self._succeeded_at: dict[str, float] = {}
 
@@ -42,7 +44,7 @@ class ClusterFigures:
         view = self._view()
         if view is None:
             return ()
-        snapshot, now = view
+        snapshot, _ = view
         tasks = Counter[int]()
         async for task in _iterate_in_batches(snapshot.tasks.values()):
             tasks[task.state] += 1
@@ -52,7 +54,7 @@ class ClusterFigures:
                 for guid in snapshot.instance_index.started()
             }
         )
-        running, ready, looping = rows.copy(), rows.copy(), Counter[str]()
+        running, ready = rows.copy(), rows.copy()
         instances = Counter[int](
             {ActualLrp.RUNNING: rows.total() - len(snapshot.instance_index.not_serving)}
         )
@@ -60,25 +62,23 @@ class ClusterFigures:
             instances[row.state] += not row.finished
             ready[row.process_guid] -= not row.routable
             running[row.process_guid] -= not (row.state == ActualLrp.RUNNING or row.finished)
-        async for row in _iterate_in_batches(snapshot.instance_index.with_crashes.values()):
-            looping[row.process_guid] += is_looping(row, now)
         figures = [*_tasks(tasks), *_instances(instances), *self._schedules(snapshot)]
         async for lrp in _iterate_in_batches(snapshot.desired.values()):
             guid = lrp.process_guid
             short = missing_instances(lrp, rows[guid], running[guid], has_ready=ready[guid] > 0)
-            figures += _of_lrp(lrp, short, looping[guid])
+            figures += _of_lrp(lrp, short)
         for name in sorted(snapshot.replicated):
             figures += volume_metrics(snapshot.volumes[name], snapshot.is_present)
-        at_risk = {a.about for name, a in volume_alerts(snapshot, now) if name == VOLUME_AT_RISK}
-        about = "volumes that are unavailable, were rolled back, or could not fail over"
-        return [*figures, Figure("volumes_at_risk", len(at_risk), about)]
+        if (reply := self._problems()) is not None:
+            figures += problem_metrics(reply, sorted(snapshot.schedules))
+        return figures
 
     def _schedules(self, snapshot: ClusterSnapshot) -> Iterator[Figure]:
         known, self._succeeded_at = self._succeeded_at, {}
         for name, schedule in sorted(snapshot.schedules.items()):
-            outcome, ended_at = last_run_outcome(snapshot, schedule)
-            if outcome is LastRunOutcome.SUCCEEDED:
-                known[name] = ended_at
+            tasks = [*filter(None, map(snapshot.tasks.get, last_task_guids(schedule)))]
+            if tasks and all(each.state in _ENDED and not each.failed for each in tasks):
+                known[name] = max(seconds(each.completed_at) for each in tasks)
             if name in known:
                 self._succeeded_at[name] = known[name]
                 yield Figure(
@@ -87,33 +87,29 @@ class ClusterFigures:
                     "Unix time of a schedule's last successful run",
                     {"schedule": name},
                 )
-            yield Figure(
-                "schedule_failed",
-                float(outcome is LastRunOutcome.FAILED),
-                "1 if a schedule's last run failed",
-                {"schedule": name},
-            )
-            yield Figure(
-                "schedule_hung",
-                float(hung_run(snapshot, schedule) is not None),
-                "1 if a schedule skips its runs, because an earlier one does not finish",
-                {"schedule": name},
-            )
 
 
-def _of_lrp(lrp: DesiredLrp, short: int, looping: int) -> Iterator[Figure]:
-    """Yield an LRP's problem metrics. An LRP in its desired state has none."""
-    labels = {"domain": lrp.domain, "lrp": lrp.process_guid}
+def missing_instances(lrp: DesiredLrp, rows: int, running: int, *, has_ready: bool) -> int:
+    """Return how many instances an LRP lacks.
+
+    `rows` is the number of its instance records. A GLOBAL LRP needs all of those instances to run.
+    Standbys count as running, but an LRP that has only standbys lacks one instance: its primary.
+    """
+    if lrp.stopped or lrp.removing:
+        return 0
+    wanted = rows if lrp.mode == LrpDefinition.GLOBAL else lrp.instances
+    lacks_primary = lrp.update.allow_standbys and wanted > 0 and not has_ready
+    return max(int(lacks_primary), wanted - running)
+
+
+def _of_lrp(lrp: DesiredLrp, short: int) -> Iterator[Figure]:
     if short:
         yield Figure(
             "lrp_missing_instances",
             short,
             "desired instances of an LRP that are not running, or 1 if it has only standbys",
-            labels,
+            {"domain": lrp.domain, "lrp": lrp.process_guid},
         )
-    if looping:
-        about = "instances in a crash loop"
-        yield Figure("lrp_crash_looping_instances", looping, about, labels)
 
 
 def _tasks(counted: Counter[int]) -> Iterator[Figure]:

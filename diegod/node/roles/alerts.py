@@ -1,4 +1,4 @@
-"""Sends notifications to the addresses in `[alerts]`, and collects the BBS members' alarms."""
+"""Sends notifications to the addresses in `[alerts]`, and reads the problems to notify."""
 
 import asyncio
 import hashlib
@@ -6,29 +6,28 @@ import json
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
 from diegod.config import rules
 from diegod.config.schema import AlertsSettings, Settings
-from diegod.models.errors import DomainError
+from diegod.models.errors import DomainError, Reason
 from diegod.models.limits import SETTINGS_FILE_BYTES_MAX
 from diegod.process.live_value import LiveValue
 from diegod.process.statuses import WRONG_USAGE, StartError
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.handlers import Handlers
-from diegod.rpc.methods.cluster import ClusterApi, IngressApi
-from diegod.scheduler.core.alerts.alerting import MemberReport
+from diegod.rpc.methods.cluster import ClusterApi
 from diegod.security.identity import Principal
+from diegod.status.problems import ProblemStarts
 from diegod.telemetry.alert_addresses import shown_host
 from diegod.v1.brain_pb2 import TestAlertsReply, TestAlertsRequest
-from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusRequest
-from diegod.v1.ingress_pb2 import GetIngressReply, GetIngressRequest
+from diegod.v1.problem_pb2 import ListProblemsReply, ListProblemsRequest
 from diegod.world.async_programs import run_program_async
 from diegod.world.text_files import TextError, decoded, read_bytes
 
 _TOLD_WITHIN_S = 60.0
-_ANSWER_S = 3.0
 
 
 def addresses_of(settings: AlertsSettings) -> Sequence[str]:
@@ -134,28 +133,25 @@ def alert_test_handlers(settings: Settings, sender: NamedAddresses) -> Handlers:
     return {"diegod.v1.BrainService/TestAlerts": send_test}
 
 
-class AskedMembers:
-    """Implements `scheduler.interfaces.BbsMemberReports`."""
+class LeaderProblems:
+    """Implements `scheduler.interfaces.ProblemSource`."""
 
-    def __init__(self, client: ClusterClient) -> None:
-        self._client = client
+    def __init__(self, cluster: ClusterClient) -> None:
+        self._cluster = cluster
+        self._starts: ProblemStarts = {}
 
-    async def alarms(self) -> Sequence[MemberReport]:
-        known = await ClusterApi.GET_BBS_STATUS.call(self._client, GetBbsStatusRequest())
-        return await asyncio.gather(*map(self._report, known.members))
-
-    async def ingress(self) -> GetIngressReply | None:
+    async def problems(self, *, has_recipients: bool) -> ListProblemsReply:
+        request = ListProblemsRequest(has_recipients=has_recipients)
         try:
-            reply = await IngressApi.GET.call(self._client, GetIngressRequest())
-        except DomainError:  # the other alerts do not depend on it
-            return None
+            return await ClusterApi.LIST_PROBLEMS.call(self._cluster, request)
+        except DomainError as error:
+            if error.reason is not Reason.UNIMPLEMENTED:
+                raise
+        # For 0.6 only: its leader has no list, and does not let a brain read the network.
+        from diegod.client import Client
+        from diegod.client.connect import Connection
+        from diegod.client.problems import compute_problems
+
+        client = Client.over(Connection(self._cluster, partial(asyncio.sleep, 0)))
+        reply, self._starts = await compute_problems(client, self._starts, with_network=False)
         return reply
-
-    async def _report(self, member: BbsMember) -> MemberReport:
-        try:
-            reply = await self._client.dialer.call(
-                member.address, ClusterApi.GET_BBS_STATUS, GetBbsStatusRequest(), _ANSWER_S
-            )
-        except DomainError:
-            return MemberReport(member.member_id, None)
-        return MemberReport(member.member_id, reply.known_alarms)

@@ -12,7 +12,7 @@ from diegod.models.network.host_port import join_host_port
 from diegod.node.metrics.cluster_metrics import ClusterFigures
 from diegod.node.metrics.health import Ready, of_brain
 from diegod.node.plugins import load_all_plugins
-from diegod.node.roles.alerts import AskedMembers, alert_sender, alert_test_handlers
+from diegod.node.roles.alerts import LeaderProblems, alert_sender, alert_test_handlers
 from diegod.node.roles.quotas import default_quota
 from diegod.plugins.manager import Plugins
 from diegod.process import identity
@@ -75,6 +75,7 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
         address=join_host_port(settings.node.advertise or settings.node.bind, settings.brain.port),
         rebalance_moves_max=settings.brain.rebalance_moves_max,
     )
+    alerts = AlertWatch(settings.cluster.name, bbs, LeaderProblems(cluster), sender, clock, ids)
     brain = Brain(
         bbs,
         clock,
@@ -82,7 +83,7 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
         config,
         sender=HttpCallbackSender(),
         on_settled=set_rows_aside,
-        alerts=AlertWatch(settings.cluster.name, bbs, AskedMembers(cluster), sender, clock, ids),
+        alerts=alerts,
     )
     handlers = {**brain.explaining.handlers(), **brain.failover_checks.handlers()}
     server.add(served_by("brain"), {**handlers, **alert_test_handlers(settings, sender)})
@@ -91,7 +92,7 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
             await server.start(settings.node.bind, settings.brain.port)
         except PortInUse:
             raise unusable(settings.node.bind, settings.brain.port) from None
-        measure = ClusterFigures(brain.view).measure
+        measure = ClusterFigures(brain.view, lambda: alerts.latest).measure
         ready(lambda: of_brain(brain.status(), who.source, measure))
         _log.info("brain.started", port=settings.brain.port)
         keeping = maintain_cluster_access(who.source, cluster, clock, ids, data, caller_rules)

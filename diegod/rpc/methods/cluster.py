@@ -22,6 +22,7 @@ from diegod.v1 import (
     cluster_pb2,
     ingress_pb2,
     machine_pb2,
+    problem_pb2,
     setting_pb2,
     user_pb2,
 )
@@ -216,6 +217,11 @@ class ClusterApi:
     GET_STATUS = read_method(
         "diegod.v1.ClusterService/GetStatus", cluster_pb2.GetStatusRequest,
         cluster_pb2.GetStatusReply, UserAccess.ANY_USER,
+    )  # fmt: skip
+    LIST_PROBLEMS = Method(
+        "diegod.v1.ClusterService/ListProblems", problem_pb2.ListProblemsRequest,
+        problem_pb2.ListProblemsReply, READERS, 30.0, permission=UserAccess.ANY_USER,
+        repeatable=True, leader_only=True,
     )  # fmt: skip
     ADD_MEMBER = Method(
         "diegod.v1.ClusterService/AddMember", cluster_pb2.AddMemberRequest,

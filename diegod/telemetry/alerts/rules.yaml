@@ -137,7 +137,7 @@ groups:
           runbook: diegod alerts show DiegodVolumeTooFewCopies
 
       - alert: DiegodDatabaseAtRisk
-        expr: max(diegod_database_alarms) > 0
+        expr: max(diegod_problems{alert="DiegodDatabaseAtRisk"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -238,6 +238,13 @@ groups:
           summary: "tasks or instances have been waiting for a cell for 15 minutes"
           runbook: diegod alerts show DiegodWorkWaits
 
+      - alert: DiegodWorkloadDown
+        expr: max by (job, domain, subject) (diegod_problems{alert="DiegodWorkloadDown"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.subject }} cannot serve; run diegod status to see the cause"
+          runbook: diegod alerts show DiegodWorkloadDown
+
       - alert: DiegodLrpShort
         expr: max by (job, domain, lrp) (diegod_lrp_missing_instances) > 0
         for: 15m
@@ -255,7 +262,7 @@ groups:
           runbook: diegod alerts show DiegodCrashLoop
 
       - alert: DiegodSiteFailing
-        expr: max(diegod_failing_sites) > 0
+        expr: max(diegod_problems{alert="DiegodSiteFailing"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} sites answer many requests with 5xx; run diegod status to see which"

@@ -6,8 +6,10 @@ import pytest
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
+from diegod.dashboard.problem_rows import problem_row
 from diegod.models.descriptors import fields, is_map
 from diegod.v1.event_pb2 import StoryReply
+from diegod.v1.problem_pb2 import ClusterProblem
 from diegod.v1.record_pb2 import Change, Transition
 from tests.cluster.browser import Tab
 from tests.cluster.dev import ONLY_EXEC, Dev
@@ -49,7 +51,9 @@ def a_hostile_site_is_told(site: Site) -> None:
     }
     for kind, row in rows.items():
         site.board.observe(Change(verb=Change.CREATED, **{kind: with_markup(row)}))  # type: ignore[arg-type]
-    alarm = {"about": MARKUP, "text": MARKUP, "command": MARKUP, "serious": True}
+    problem = with_markup(ClusterProblem())
+    problem.node_id = ""
+    alarm = problem_row(problem, {}, None, [MARKUP])
     site.board.set_cluster({"silence": MARKUP, "leader": MARKUP, "alarms": [alarm], "tasks": {}})
 
 

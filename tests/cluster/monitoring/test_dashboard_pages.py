@@ -7,12 +7,14 @@ import pytest
 from aiohttp import web
 
 from diegod.dashboard.log_lines import LINES_MAX
+from diegod.dashboard.problem_rows import problem_row
 from diegod.dashboard.server import application
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG
 from diegod.v1.container_pb2 import GetUsageReply
 from diegod.v1.event_pb2 import StoryReply, WatchReply
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
+from diegod.v1.problem_pb2 import ClusterProblem
 from diegod.v1.record_pb2 import ActualLrp, Rollout, TaskSchedule, Transition
 from diegod.v1.stream_pb2 import ListLogsReply, LogChunk, ReadLogsReply
 from diegod.v1.volume_pb2 import ListVolumesReply
@@ -268,7 +270,7 @@ async def test_canaries_are_marked_and_a_crash_is_shown_once(tab: Tab, site: Sit
 
 
 async def test_alarms_about_the_same_thing_are_all_listed(tab: Tab, site: Site) -> None:
-    alarms = [{"about": "certificate problem", "text": name, "command": ""} for name in "ab"]
+    alarms = [problem_row(ClusterProblem(subject="cluster", cause=x), {}, None) for x in "ab"]
     site.board.set_cluster({"leader": "bbs-1", "alarms": alarms})
     await tab.until("document.querySelectorAll('#alarms li').length == 2")
 

@@ -44,14 +44,14 @@ def site(cluster):
         "ClusterService/GetStatus": GetStatusReply(bbs=records.a_status()),
     }
     cluster.streams = {"LrpService/List": [ListLrpsReply(desired_lrps=[lrp])]}
-    return cluster
+    return cluster.with_empty_lists()
 
 
 PROBLEMS = [
-    "*.old.test expired 2h ago: replace its file on r1",
-    "new.test was not issued: no such host (next attempt in 10m)",
-    "shop.test was not renewed: rate limited",
-    "r1: haproxy: cannot listen on port 5432",
+    "router r1: haproxy: cannot listen on port 5432",
+    "the HTTPS certificate *.old.test expired 2h ago. To fix: replace its file on r1",
+    "the HTTPS certificate new.test was not issued: no such host (next attempt in 10m)",
+    "the HTTPS certificate shop.test was not renewed: rate limited",
 ]
 
 
@@ -66,7 +66,7 @@ def test_route_ls_shows_the_certificate_of_each_route(site, run):
         "tls.old.test/": "",
     }
     assert rows["new.test/"]["certificates"][0]["last_error"] == "no such host"
-    assert [line.partition(" ")[2] for line in result.err.splitlines()] == PROBLEMS
+    assert result.err.splitlines() == PROBLEMS
 
 
 def test_status_shows_certificates_and_problems(site, run):

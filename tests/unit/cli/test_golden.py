@@ -201,7 +201,7 @@ def answering(cluster: FakeCluster) -> FakeCluster:
         WatchReply(rows=[end], rows_end=True, revision=42),
         WatchReply(changes=[end], revision=90),
     ]
-    return cluster
+    return cluster.with_empty_lists()
 
 
 @pytest.mark.parametrize("name", sorted(COMMANDS))

@@ -5,14 +5,21 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from diegod.models.errors import DomainError
+from diegod.models.errors import DomainError, Reason
+from diegod.rpc.methods import method
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
 from diegod.v1.secret_pb2 import ListSecretsReply
 
 #: A reply, an error to raise, or an action to perform between replies.
 Step = Any
-#: Each command that replaces a definition searches for its database bindings.
-_DEFAULT_REPLIES = {"SecretService/List": ListSecretsReply()}
+_DEFAULT_REPLIES = {
+    # Each command that replaces a definition searches for its database bindings.
+    "SecretService/List": ListSecretsReply(),
+    # As with a leader of 0.6, the client computes the problems. See `with_empty_lists`.
+    "ClusterService/ListProblems": DomainError(Reason.UNIMPLEMENTED, "an older member"),
+}
+_LISTED = ("App", "Cell", "Database", "Domain", "Lrp", "Task", "TaskSchedule")
+_LISTS = ("ClusterService/GetNetwork", "IngressService/Get", "LrpService/ListInstances")
 
 
 @dataclass
@@ -27,6 +34,16 @@ class FakeCluster:
     def asked(self, name: str) -> list[Any]:
         """Return all requests that this method has received so far."""
         return [request for each, request in self.requests if each == name]
+
+    def with_empty_lists(self) -> "FakeCluster":
+        """Add an empty reply for each unscripted list that the problems are computed from."""
+        for name in (*_LISTS, *(f"{each}Service/List" for each in _LISTED)):
+            called = method(f"diegod.v1.{name}")
+            if called.reply_stream:
+                self.streams.setdefault(name, [called.reply()])
+            else:
+                self.calls.setdefault(name, called.reply())
+        return self
 
     async def call(self, name: str, request: Any, timeout_s: float | None = None) -> Any:
         self._note(name, request)

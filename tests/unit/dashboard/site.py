@@ -95,7 +95,7 @@ def a_cluster() -> FakeCluster:
                 rows_end=True,
             )
         ],
-    )
+    ).with_empty_lists()
 
 
 def a_backup(guid: str, *, age_s: float = 60, index: int = 0, **changes: Any) -> Task:

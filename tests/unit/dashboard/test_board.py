@@ -52,7 +52,7 @@ def test_an_instance_change_updates_the_count_of_its_lrp() -> None:
     assert lrp is not None
     assert (card["look"], card["cell"], card["note"]) == ("crashed", "", "exit 1")
     assert (lrp["running"], lrp["others"]) == ("2/3", "1 crashed")
-    assert board.why_short("web") == "exit 1"
+    assert lrp["cause"] == "exit 1"
 
 
 def test_an_lrp_card_shows_its_shortest_internal_dns_name() -> None:

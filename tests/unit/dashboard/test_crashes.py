@@ -5,7 +5,6 @@ import pytest
 from diegod.dashboard.crashes import (
     crash_groups,
     with_crashes_folded,
-    without_output,
     without_reasons,
 )
 from diegod.raftbbs.store.stories import KEPT
@@ -98,11 +97,3 @@ def test_the_count_of_a_truncated_story_is_a_minimum() -> None:
     lines = story(*["exited with status 1"] * KEPT)
     assert events(lines[-KEPT:]) == ["CRASHED at least 17 times"]
     assert events(lines[-KEPT + 1 :])[-1] == "CRASHED 16 times"
-
-
-def test_an_alarm_with_log_lines_omits_the_output_that_a_reason_quotes():
-    row = crashed(0, 3, REFUSED.format(1))
-    text = f"web has 0 of 1 instances: 3 crashes: {row.crash_reason}"
-    assert without_output(text, [row]) == text  # a cell of 0.5 sends no summary
-    row.crash_summary = "exited with status 3"
-    assert without_output(text, [row]).endswith("3 crashes: exited with status 3")

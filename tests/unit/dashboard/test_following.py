@@ -124,7 +124,7 @@ async def test_machines_that_cannot_reach_each_other_raise_a_serious_alarm() -> 
     async with follower.following():
         await until(lambda: (follower.board.card(("cluster", "")) or {}).get("alarms"))
         alarms = follower.board.card(("cluster", ""))["alarms"]
-    assert [each["serious"] for each in alarms if each["about"] == "network"] == [True]
+    assert [each["serious"] for each in alarms if each["kind"] == "no_answer"] == [True]
 
 
 @pytest.mark.parametrize(
@@ -134,7 +134,9 @@ async def test_machines_that_cannot_reach_each_other_raise_a_serious_alarm() -> 
 async def test_an_expiring_certificate_raises_an_alarm(state, is_serious: bool) -> None:
     cluster = a_cluster()
     cluster.watched = [rows("cell-1")]
-    cluster.calls["IngressService/Get"].certificates.add(name="shop.example.com", state=state)
+    cluster.calls["IngressService/Get"].certificates.add(
+        name="shop.example.com", hostnames=["shop.example.com"], state=state
+    )
     follower = a_follower(cluster)
     async with follower.following():
         await until(lambda: follower.board.card(("cluster", "")))

@@ -1,7 +1,6 @@
-"""Alerts, metrics and `status` do not make the brain read every instance or cell repeatedly."""
+"""Metrics and `status` do not make the brain read every instance or cell repeatedly."""
 
 from diegod.node.metrics.cluster_metrics import ClusterFigures
-from diegod.scheduler.core.alerts.alerting import find_problems
 from diegod.scheduler.core.rebalancing.spreading import crowding
 from tests.unit.scheduler.core.worlds import RULES, a_world
 
@@ -18,20 +17,14 @@ class ScanCounter(dict):
         return super().items()
 
 
-async def test_alerts_and_metrics_do_not_scan_healthy_instances() -> None:
+async def test_metrics_do_not_scan_healthy_instances() -> None:
     snapshot = a_world(2, 4).snapshot()
     snapshot.instances = ScanCounter(snapshot.instances)
-    assert not find_problems(snapshot, snapshot.at, [])
     metrics = await ClusterFigures(lambda: (snapshot, snapshot.at)).measure()
     assert [(each.labels, each.value) for each in metrics if each.value] == [
         ({"state": "RUNNING"}, 4)
     ]
-    assert (
-        snapshot.instances.scans
-        == len(snapshot.instance_index.not_serving)
-        == len(snapshot.instance_index.with_crashes)
-        == 0
-    )
+    assert snapshot.instances.scans == len(snapshot.instance_index.not_serving) == 0
 
 
 def test_repeated_crowding_checks_scan_the_cells_only_once() -> None:

@@ -5,11 +5,9 @@ import shlex
 import pytest
 
 from diegod.cli.terminal.moments import parse_moment
-from diegod.scheduler.core.alerts.alerting import MemberReport, find_problems
-from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.status.database_notes import database_notes, failover_alarms, primary_alarms
-from diegod.status.health import is_problem
 from diegod.v1.database_pb2 import Database
+from tests.unit.status.problems.clusters import alerts_of
 
 NOW, DAY_S = 1_800_000_000, 86_400
 
@@ -42,7 +40,7 @@ def test_an_unfinished_operation_is_a_warning_with_its_command(operation, comman
     assert (note.kind, note.about, note.domain) == ("database_unfinished", "shop/db", "shop")
     assert note.command == f"diegod db {command} -d shop"
     assert "user/ann started 3m ago" in note.what
-    assert not is_problem(note)
+    assert note.is_warning
 
 
 def test_the_command_of_a_restore_has_its_exact_moment():
@@ -82,7 +80,7 @@ def test_operations_come_before_old_software():
 @pytest.mark.parametrize(("lost_s", "count"), [(25, 0), (40, 1)])
 def test_a_database_without_a_primary_is_a_problem_after_the_time_for_a_failover(lost_s, count):
     record = database(primary={"cell_id": "c1", "lost_at": {"seconds": NOW - lost_s}})
-    assert [is_problem(each) for each in primary_alarms(record, NOW)] == [True] * count
+    assert [each.is_warning for each in primary_alarms(record, NOW)] == [False] * count
     assert not [*primary_alarms(database(primary={"cell_id": "c1"}), NOW)]
 
 
@@ -92,10 +90,10 @@ def test_each_unplanned_failover_is_notified_with_its_time_machines_and_cause():
         at = {"seconds": NOW - age_s}
         record.failovers.add(at=at, from_cell_id="c1", to_cell_id="c2", cause=cause)
     alarms = [*failover_alarms(record, NOW)]
-    assert not any(map(is_problem, alarms))
-    alerts = find_problems(ClusterSnapshot(), NOW, [MemberReport("m1", alarms)])
+    assert all(each.is_warning for each in alarms)
+    alerts = alerts_of(alarms, NOW)
     moved = "database shop/db failed over from c1 to c2 at 2027-01-15T"
-    assert [(key.name, text) for key, text in alerts.items()] == [
+    assert [(name, text.splitlines()[0]) for (name, _), text in alerts.items()] == [
         ("DiegodDatabaseFailedOver", f"{moved}07:58:30Z: the primary's cell was missing"),
         ("DiegodDatabaseFailedOver", f"{moved}07:59:30Z: the primary's network was too slow"),
     ]

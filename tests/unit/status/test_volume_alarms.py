@@ -4,8 +4,7 @@ import pytest
 
 from diegod.node.metrics.cluster_metrics import ClusterFigures
 from diegod.node.metrics.volume_metrics import primary_metrics
-from diegod.scheduler.core.alerts.alerting import find_problems
-from diegod.status.health import is_problem
+from diegod.scheduler.core.convergence.replica_cells import replica_obstacles
 from diegod.status.quorum import cells_needed_for_quorum
 from diegod.status.volume_alarms import alarms_of, can_fail_over, directory_alarms, set_aside_alarms
 from diegod.v1.cluster_pb2 import BbsMember
@@ -19,6 +18,7 @@ from tests.unit.replicated_volumes import (
     replicated,
 )
 from tests.unit.scheduler.core.rows import NOW, a_snapshot, at
+from tests.unit.status.problems.clusters import alerts_of
 
 COPYING, LAGGING = VolumeReplica.COPYING, VolumeReplica.LAGGING
 
@@ -33,11 +33,14 @@ def cluster(volume: Volume, missing: str = "", for_s: float = 90):
     return snapshot
 
 
+def notified(snapshot):
+    [volume] = snapshot.volumes.values()
+    obstacles = replica_obstacles(snapshot, volume, NOW)
+    return alerts_of(alarms_of(volume, snapshot.cells.get, NOW, obstacles=obstacles), NOW)
+
+
 def alerts(snapshot) -> dict[str, str]:
-    found = find_problems(snapshot, NOW, ()).items()
-    return {
-        key.name.removeprefix("DiegodVolume"): text for key, text in found if "Volume" in key.name
-    }
+    return {name.removeprefix("DiegodVolume"): x for (name, _), x in notified(snapshot).items()}
 
 
 @pytest.mark.parametrize(
@@ -85,7 +88,7 @@ def test_notifications_state_the_loss() -> None:
 
 
 def test_a_second_failover_is_a_new_alert() -> None:
-    first, second = (find_problems(cluster(failed_over(NOW - age)), NOW, ()) for age in (100, 5))
+    first, second = (notified(cluster(failed_over(NOW - age))) for age in (100, 5))
     assert first.keys().isdisjoint(second)
 
 
@@ -125,8 +128,9 @@ def test_an_unknown_lag_is_not_exported_as_zero() -> None:
 def test_a_current_replica_that_could_not_take_over_is_a_problem(problem, obstacles, text):
     volume = replicated(problem=problem)
     snapshot = cluster(volume)
-    [(folder, alarm)] = alarms_of(volume, snapshot.cells.get, NOW, obstacles=obstacles)
-    assert (text in alarm.what, is_problem(alarm)) == (True, True)
+    folder = volume.folders[0]
+    [alarm] = alarms_of(volume, snapshot.cells.get, NOW, obstacles=obstacles)
+    assert (text in alarm.what, alarm.is_warning) == (True, False)
     assert not can_fail_over(folder, snapshot.is_present, (), obstacles)
     snapshot.cells["c2"].cordoned = True
     assert list(alerts(snapshot)) == ["AtRisk"]
@@ -161,6 +165,4 @@ def test_a_volume_gets_a_warning_if_its_machine_is_needed_for_quorum(members, ne
     ]
     assert cells_needed_for_quorum(voters, cells) == needed
     found = alarms_of(replicated(), cluster(replicated()).cells.get, NOW, needed)
-    assert [(a.kind, a.is_warning) for _, a in found] == [("volume_needs_member", True)][
-        : len(needed)
-    ]
+    assert [(a.kind, a.is_warning) for a in found] == [("volume_needs_member", True)][: len(needed)]

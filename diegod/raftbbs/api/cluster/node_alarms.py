@@ -9,6 +9,7 @@ from itertools import islice
 from diegod.internal.v1 import ring_pb2 as ring
 from diegod.models.limits import NAME_BYTES_MAX
 from diegod.models.network.host_port import host_of
+from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
@@ -19,6 +20,8 @@ REPORT_TTL_S = 15.0
 ALARMS_PER_NODE_MAX = 20
 ALARMS_MAX = 100
 TEXT_CHARACTERS_MAX = 1000
+#: The end of the year 9999. Later times cannot be formatted.
+_SINCE_S_MAX = 253_402_300_799
 
 
 class NodeAlarmService:
@@ -62,7 +65,7 @@ class NodeAlarmService:
         with self._handle.state() as state:
             blocking |= {host_of(cell.address) for cell in map(state.cell, blocking) if cell}
         found = [each for each in found if not each.peer or each.peer not in blocking]
-        found.sort(key=lambda each: (bool(each.domain), each.is_warning or each.is_summary))
+        found.sort(key=lambda each: (each.is_warning or each.is_summary, bool(each.domain)))
         return found[:ALARMS_MAX]
 
 
@@ -82,6 +85,9 @@ def _bounded(caller: Principal, alarm: Alarm) -> Alarm:
         is_summary=alarm.is_summary,
         is_warning=alarm.is_warning,
         is_host_fault=True,
+        since=stamp(alarm.since.seconds * NS_PER_S)
+        if 0 < alarm.since.seconds < _SINCE_S_MAX
+        else None,
     )
 
 

@@ -1,7 +1,7 @@
 """Builds the cluster summary for `diegod status`: counts by state, and missing instances."""
 
 from collections import Counter, defaultdict
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import islice
 
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
@@ -20,17 +20,16 @@ from diegod.raftbbs.api.workloads.schedules import fill_outcome
 from diegod.raftbbs.core.formats import is_private_by_default
 from diegod.raftbbs.offsite.reporting import backup_overview
 from diegod.raftbbs.store.state import StateView
-from diegod.status.health import needs_router
 from diegod.v1.cluster_pb2 import CellNotice, GetStatusReply, LrpShortfall
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import (
+    OVER_QUOTA,
     ActualLrp,
     Cell,
     DesiredLrp,
     Domain,
     Lock,
     NetworkNode,
-    PlacementObstacle,
     Rollout,
     Task,
     TaskSchedule,
@@ -57,17 +56,32 @@ class _Counted:
     loopback_only: int = 0
 
 
-async def overview(state: StateView, index: InstanceIndex | None = None) -> GetStatusReply:
-    """Build the summary from one snapshot of the state."""
-    summary = await (index or InstanceIndex()).summary(state)
+@dataclass
+class WorkloadRows:
+    """The rows that `overview` has read, and that the list of problems needs too."""
+
+    summary: InstanceSummary = field(default_factory=lambda: InstanceSummary({}, {}, {}))
+    lrps: list[DesiredLrp] = field(default_factory=list)
+    undesired: list[ActualLrp] = field(default_factory=list)
+    pending_tasks: list[Task] = field(default_factory=list)
+    schedules: list[TaskSchedule] = field(default_factory=list)
+
+
+async def overview(
+    state: StateView, index: InstanceIndex | None = None, rows: WorkloadRows | None = None
+) -> GetStatusReply:
+    """Build the summary from one snapshot of the state, and fill `rows`."""
+    rows = rows or WorkloadRows()
+    summary = rows.summary = await (index or InstanceIndex()).summary(state)
     reply = GetStatusReply(revision=state.counters().revision)
     reply.collected_tasks = state.counters().collected_tasks
     reply.backups.CopyFrom(backup_overview(state))
-    await _count_tasks(state, reply)
-    await _count_lrps(state, reply, _count_instances(summary, reply))
-    stale = {row.domain async for row in kept_while_stale(state, summary)}
-    reply.stale_domains.extend(sorted(stale))
-    for schedule in state.tables.task_schedules.scan(state.transaction):
+    await _count_tasks(state, reply, rows)
+    await _count_lrps(state, reply, _count_instances(summary, reply), rows)
+    rows.undesired = [row async for row in kept_while_stale(state, summary)]
+    reply.stale_domains.extend(sorted({row.domain for row in rows.undesired}))
+    rows.schedules = [*state.tables.task_schedules.scan(state.transaction)]
+    for schedule in rows.schedules:
         fill_outcome(state, schedule)
         is_retried = schedule.HasField("next_retry_at")
         if schedule.last_outcome == TaskSchedule.FAILED and not is_retried:
@@ -103,15 +117,15 @@ def _brain_id(lock: Lock | None) -> str:
     return name if role == "brain" else ""
 
 
-async def _count_tasks(state: StateView, reply: GetStatusReply) -> None:
+async def _count_tasks(state: StateView, reply: GetStatusReply, rows: WorkloadRows) -> None:
     oldest: Task | None = None
-    full: dict[str, None] = {}
     async for _, task in unhurried(state.tables.tasks.scan(state.transaction)):
         reply.tasks[Task.State.Name(task.state)] += 1
-        if task.placement_obstacle == PlacementObstacle.OVER_QUOTA and task.state == Task.PENDING:
-            full[task.domain] = None
+        if task.state == Task.PENDING:
+            rows.pending_tasks.append(task)
         if task.state == Task.COMPLETED and (oldest is None or _ended(task) < _ended(oldest)):
             oldest = task
+    full = {x.domain for x in rows.pending_tasks if x.placement_obstacle == OVER_QUOTA}
     reply.full_domains.extend(sorted(full)[:_FULL_MAX])
     if oldest is not None:
         reply.oldest_ended_task.CopyFrom(oldest.completed_at)
@@ -143,7 +157,7 @@ def _count_instances(summary: InstanceSummary, reply: GetStatusReply) -> dict[st
 
 
 async def _count_lrps(
-    state: StateView, reply: GetStatusReply, counted: dict[str, _Counted]
+    state: StateView, reply: GetStatusReply, counted: dict[str, _Counted], rows: WorkloadRows
 ) -> None:
     collisions = Collisions(router.domain for router in state.routers())
     is_open, has_domain = _is_open_to_internet(state), any(each.domain for each in state.routers())
@@ -152,7 +166,9 @@ async def _count_lrps(
         if is_listed and depends_on_publish_all(desired, has_router_domain=has_domain):
             reply.open_lrps.append(desired.process_guid)
         reply.lrps += 1
-        reply.routed_lrps += needs_router(desired)
+        rows.lrps.append(desired)
+        has_routes = bool(desired.routes.http or desired.routes.tcp)
+        reply.routed_lrps += has_routes and not (desired.stopped or desired.removing)
         collisions.note(desired)
         if desired.rollout.state != Rollout.DONE and len(reply.rollouts) < ROLLOUTS_MAX:
             reply.rollouts.append(desired.process_guid)

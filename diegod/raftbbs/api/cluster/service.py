@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 
 import diegod
 from diegod.contracts import INTERFACE_VERSION
@@ -17,6 +18,8 @@ from diegod.raftbbs.api.resources.deleted_data import purge_alarms
 from diegod.raftbbs.api.resources.volume_alarms import (
     failover_readiness,
     read_obstacles,
+    shortened_alarms,
+    visible_volumes,
     volume_alarms,
 )
 from diegod.raftbbs.api.workloads.lock_admission import lock_alarms
@@ -133,7 +136,9 @@ class ClusterService:
             reply, now = await overview(state, self._index), state.counters().at_ns / NS_PER_S
             if is_admin(state, caller):
                 reply.ssh_destinations.update(named_values(state, SSH))
-            of_volumes = volume_alarms(state, caller, now, bbs.members, obstacles)
+            volumes = visible_volumes(state, caller)
+            of_volumes = volume_alarms(state, volumes, now, bbs.members, obstacles)
+            of_volumes = shortened_alarms(of_volumes)
             domains = (state.user(caller.id) or User()).domains
             of_volumes += [*await lock_alarms(state, domains), *purge_alarms(state, domains)]
             notes = database_notes(state.scan(Database), TOOLS_VERSION, now)
@@ -143,13 +148,13 @@ class ClusterService:
                 reply.failover.CopyFrom(readiness)
         reply.bbs.CopyFrom(bbs)
         if not request.stale:
-            for other in await asyncio.gather(*map(self._status_of, self._other_addresses())):
+            for other in await asyncio.gather(*map(self._status_of, self.other_addresses())):
                 _add_alarms(reply.bbs, other)
         reply.bbs.alarms.extend(map(alarm_text, (*of_volumes, *notes)))
         reply.bbs.known_alarms.extend((*of_volumes, *notes))
         return reply
 
-    def _other_addresses(self) -> list[str]:
+    def other_addresses(self) -> list[str]:
         """Return the addresses of the leader and the other connected members.
 
         The leader has the alarms of cells and routers, and each member has its own.
@@ -165,16 +170,20 @@ class ClusterService:
 
         An unreachable leader causes an alarm, so that the cluster does not appear healthy.
         """
-        reply, row = api.GetBbsStatusReply(), ClusterApi.GET_BBS_STATUS
-        try:
+        reply = await self.ask_member(address)
+        if reply is None and address == self._handle.member.leader_address:
+            what = f"the alarms of the leader are unknown: it did not respond at {address}"
+            alarm = api.Alarm(kind="unknown", what=what)
+            return api.GetBbsStatusReply(alarms=[what], known_alarms=[alarm])
+        return reply or api.GetBbsStatusReply()
+
+    async def ask_member(self, address: str) -> api.GetBbsStatusReply | None:
+        """Return another member's status, or None if it does not respond."""
+        row, request = ClusterApi.GET_BBS_STATUS, api.GetBbsStatusRequest()
+        with suppress(DomainError):
             if self._dialer is not None:
-                reply = await self._dialer.call(address, row, api.GetBbsStatusRequest(), _MEMBER_S)
-        except DomainError:
-            if address == self._handle.member.leader_address:
-                what = f"the alarms of the leader are unknown: it did not respond at {address}"
-                reply.alarms.append(what)
-                reply.known_alarms.add(kind="unknown", what=what)
-        return reply
+                return await self._dialer.call(address, row, request, _MEMBER_S)
+        return None
 
     def _members(self) -> list[api.BbsMember]:
         member = self._handle.member

@@ -92,6 +92,8 @@ def purge_alarms(state: StateView, domains: Collection[str]) -> Iterator[Alarm]:
         what = subject_of(each) if each.is_purged else f"files of {subject_of(each)}"
         when = f"{each.purged_at.ToDatetime():%Y-%m-%d %H:%M} UTC"
         alarm = Alarm(kind="purged", domain=each.volume.domain, is_warning=True)
+        alarm.subject = f"volume/{each.volume.name}"
+        alarm.since.CopyFrom(each.purged_at)
         alarm.what = f"{purger(each)} purged {what} at {when}, before its week of undo had ended"
         if each.is_purged:
             alarm.fix = "an admin can dismiss this warning"

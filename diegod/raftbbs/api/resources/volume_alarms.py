@@ -40,7 +40,7 @@ def failover_readiness(
     state: StateView, caller: Principal, members: Sequence[BbsMember], obstacles: Obstacles
 ) -> FailoverReadiness | None:
     volumes = [
-        v for v in _visible(state, caller) if v.replicas > 1 and v.folders and not v.removing
+        v for v in visible_volumes(state, caller) if v.replicas > 1 and v.folders and not v.removing
     ]
     if not volumes:
         return None
@@ -56,7 +56,7 @@ def failover_readiness(
     return FailoverReadiness(ready=len(volumes) - len(unready), unready=unready[:_NAMES_MAX])
 
 
-def _visible(state: StateView, caller: Principal) -> list[Volume]:
+def visible_volumes(state: StateView, caller: Principal) -> list[Volume]:
     """Filter the volumes to the user's domains, if the user is limited to some."""
     user = state.user(caller.id)
     domains = user.domains if user is not None else ()
@@ -65,18 +65,18 @@ def _visible(state: StateView, caller: Principal) -> list[Volume]:
 
 def volume_alarms(
     state: StateView,
-    caller: Principal,
+    volumes: Sequence[Volume],
     now: float,
     members: Sequence[BbsMember] = (),
     obstacles: Obstacles | None = None,
 ) -> list[Alarm]:
-    volumes = _visible(state, caller)
     needed = cells_needed_for_quorum(members, state.scan(Cell) if volumes else ())
-    found = (
-        alarm
-        for volume in volumes
-        for _, alarm in alarms_of(volume, state.cell, now, needed, obstacles or {})
-    )
+    return [
+        x for each in volumes for x in alarms_of(each, state.cell, now, needed, obstacles or {})
+    ]
+
+
+def shortened_alarms(found: Sequence[Alarm]) -> list[Alarm]:
     ordered = sorted(found, key=lambda alarm: alarm.is_warning)
     alarms, rest = ordered[:_ALARMS_MAX], ordered[_ALARMS_MAX:]
     if rest:

@@ -90,6 +90,7 @@ async def lock_alarms(state: StateView, domains: Sequence[str]) -> list[Alarm]:
             what=each.what,
             fix=each.fix,
             domain=each.domain,
+            subject=f"volume/{each.volume}",
             is_warning=True,
         )
         for each in check.conflicts(writers)

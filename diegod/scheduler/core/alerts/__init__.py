@@ -1,1 +1,1 @@
-"""Finds problems in the cluster and decides which notifications to send."""
+"""Decides which notifications to send about the problems of the cluster."""

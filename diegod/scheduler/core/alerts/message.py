@@ -23,13 +23,18 @@ def message(cluster: str, alerts: Sequence[Alert]) -> AlertMessage:
     firing = [alert for alert in alerts if not alert.HasField("ended_at")]
     resolved = [alert for alert in alerts if alert.HasField("ended_at")]
     first = (*firing, *resolved)[0]
-    title = f"{cluster}: {'resolved: ' if first in resolved else ''}{first.what}"
+    title = f"{cluster}: {'resolved: ' if first in resolved else ''}{_cause(first)}"
     if len(alerts) > 1:
         title += f" (and {len(alerts) - 1} more)"
     lines = [_firing_text(alert) for alert in firing] + [
         _resolved_text(alert) for alert in resolved
     ]
     return AlertMessage(" ".join(title.split()), "\n\n".join(lines))
+
+
+def _cause(alert: Alert) -> str:
+    """The fix follows on its own line."""
+    return alert.what.partition("\n")[0]
 
 
 def _firing_text(alert: Alert) -> str:
@@ -39,7 +44,7 @@ def _firing_text(alert: Alert) -> str:
 
 
 def _resolved_text(alert: Alert) -> str:
-    return f"resolved: {alert.what}\nfrom {_time(alert.since)} to {_time(alert.ended_at)}"
+    return f"resolved: {_cause(alert)}\nfrom {_time(alert.since)} to {_time(alert.ended_at)}"
 
 
 def _time(at: Timestamp) -> str:

@@ -17,8 +17,7 @@ class LrpInstanceIndex:
         self.unclaimed: dict[str, ActualLrp] = {}
         #: Preempted instances, which evacuate to free capacity for another workload.
         self.preempted: dict[str, ActualLrp] = {}
-        #: For alerts and metrics: instances that have crashed, and those that get no traffic.
-        self.with_crashes: dict[str, ActualLrp] = {}
+        #: For metrics: the instances that get no traffic.
         self.not_serving: dict[str, ActualLrp] = {}
         self._instances_of: dict[str, dict[str, ActualLrp]] = {}
         self._unclaimed_of: dict[str, dict[str, None]] = {}
@@ -67,7 +66,6 @@ class LrpInstanceIndex:
     def update(self, old: ActualLrp | None, row: ActualLrp, removed: bool) -> None:
         guid = row.instance_guid
         self.preempted.pop(guid, None)
-        self.with_crashes.pop(guid, None)
         self.not_serving.pop(guid, None)
         if self.unclaimed.pop(guid, None) is not None:
             discard_value(self._unclaimed_of, row.process_guid, guid)
@@ -82,8 +80,6 @@ class LrpInstanceIndex:
                 del self._instances_of[row.process_guid]
             return
         siblings[guid] = row
-        if row.crash_count:
-            self.with_crashes[guid] = row
         if row.state != ActualLrp.RUNNING or not row.routable:
             self.not_serving[guid] = row
         if row.makes_way_for and row.presence == ActualLrp.EVACUATING:

@@ -89,20 +89,60 @@ failover:
 ssh_destinations: {}
 healthy: false
 problems:
-- source: bbs
-  kind: member_disconnected
-  about: bbs-2
+- kind: member_disconnected
+  severity: critical
+  subject: bbs/bbs-2
+  domain: ""
+  since:
   what: "BBS member bbs-2 is not connected to bbs-1"
   fix: "start its machine and diegod-control, and allow TCP to bbs-2:8892"
-  command: ""
+  command: "diegod bbs status"
   node_id: ""
-- source: network
-  kind: vxlan_blocked
-  about: "cell-2,cell-1"
+  affected: []
+  blocks_restarts: true
+  source: bbs
+  about: bbs-2
+- kind: vxlan_blocked
+  severity: critical
+  subject: cell/cell-2
+  domain: ""
+  since:
   what: "cell-2 and cell-1 cannot reach each other's containers: a firewall probably blocks UDP port 8473 for VXLAN. Declared ports still work, through host ports"
   fix: "on cell-2: `ufw allow from 10.0.0.1 to any port 8473 proto udp`, and on cell-1: `ufw allow from 10.0.0.2 to any port 8473 proto udp`"
-  command: ""
+  command: "diegod cell show cell-2"
   node_id: ""
+  affected:
+  - cell/cell-1
+  blocks_restarts: true
+  source: network
+  about: "cell-2,cell-1"
+- kind: crash_loop
+  severity: critical
+  subject: lrp/web
+  domain: default
+  since: "2026-11-22T11:59:55Z"
+  what: "LRP web is in a crash loop (4 crashes): exit 1"
+  fix: "find the cause"
+  command: "diegod explain web"
+  node_id: ""
+  affected: []
+  blocks_restarts: false
+  source: workload
+  about: web
+warnings:
+- kind: mass_loss
+  severity: warning
+  subject: cluster
+  domain: ""
+  since:
+  what: "3 of 4 cells were lost at once (cell-2, cell-3, cell-4): nothing is stopped or replaced for 201 s"
+  fix: "start their machines, or accept the loss if it is permanent"
+  command: "diegod status --accept-loss"
+  node_id: ""
+  affected: []
+  blocks_restarts: false
+  source: brain
+  about: ""
 network:
   nodes:
   - cell_id: cell-1

@@ -7,6 +7,7 @@ from diegod.v1.brain_pb2 import Crowding, ExplainReply
 from diegod.v1.cell_pb2 import ControlCellReply, ControlCellRequest, ListCellsReply
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.ingress_pb2 import GetIngressReply
+from diegod.v1.problem_pb2 import ListProblemsReply
 from diegod.v1.record_pb2 import Cell
 from tests.unit.cli import records
 from tests.unit.cli.conftest import Run
@@ -32,7 +33,7 @@ def losing(cluster: FakeCluster) -> FakeCluster:
         records.a_cell("cell-3", state=Cell.MISSING, loss_accepted=True),
     ]
     cluster.streams = {"CellService/List": [ListCellsReply(cells=cells)]}
-    return cluster
+    return cluster.with_empty_lists()
 
 
 def test_status_shows_deferred_actions_and_the_remaining_delay(
@@ -40,12 +41,11 @@ def test_status_shows_deferred_actions_and_the_remaining_delay(
 ) -> None:
     text = run("status").text
     assert "3 of 4 cells were lost at once (cell-2, cell-3, cell-4)" in text
-    assert "nothing is stopped or replaced for 200 s" in text
+    assert "nothing is stopped or replaced for 201 s" in text
     assert "diegod status --accept-loss" in text
-    assert [line for line in text.splitlines() if line.startswith("missing cells")] == [
-        "missing cells          cell-2 (for 1h), cell-3 (for 1h)"
-    ]
-    assert "shop: web/4, web/5 would be removed if the domain were fresh" in text
+    [missing] = [line for line in text.splitlines() if "is missing" in line]
+    assert missing.split()[:4] == ["problem", "(1h)", "cell", "cell-2"]
+    assert "is stale: web/4, web/5 would be removed if it were fresh" in text
 
 
 def test_status_reports_colocated_instances_that_could_be_spread(
@@ -64,6 +64,7 @@ def test_status_reports_colocated_instances_that_could_be_spread(
 
 def test_status_sends_no_extra_queries_to_a_healthy_cluster(losing: FakeCluster, run: Run) -> None:
     losing.calls["ClusterService/GetStatus"] = GetStatusReply(bbs=records.a_status())
+    losing.calls["ClusterService/ListProblems"] = ListProblemsReply(is_healthy=True)
     result = run("status")
     assert "none is active: nothing is placed" in result.text
     assert "mass loss" not in result.text
@@ -92,3 +93,18 @@ def test_accept_loss_reports_when_no_cell_is_missing(losing: FakeCluster, run: R
     losing.streams["CellService/List"] = [ListCellsReply(cells=[records.a_cell()])]
     result = run("status", "--accept-loss", "-y")
     assert result.err == "there are no missing cells whose loss still needs to be accepted\n"
+
+
+def test_a_missing_list_never_reads_as_healthy(losing: FakeCluster, run: Run) -> None:
+    status = losing.calls["ClusterService/GetStatus"] = GetStatusReply(brain_id="b1")
+    status.bbs.leader_id = "bbs-1"
+    losing.streams["CellService/List"] = [ListCellsReply()]
+    assert run("status", "--check").status == 0
+    status.bbs.known_alarms.add(kind="store", what="the store is full")
+    assert run("status", "--check").status == 1
+    status.bbs.known_alarms.pop()
+    losing.streams["LrpService/ListInstances"] = [DomainError(Reason.UNAVAILABLE, "no answer")]
+    result = run("status", "--check")
+    assert (result.status, "could not read the state of the LRPs" in result.text) == (1, True)
+    status.bbs.leader_id = ""
+    assert "NOT HEALTHY: 1 problem\nproblem  " in run("status").text

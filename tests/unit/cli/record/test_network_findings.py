@@ -164,7 +164,7 @@ def split(cluster: FakeCluster) -> FakeCluster:
         "TaskService/List": [ListTasksReply()],
         "LrpService/ListInstances": [ListInstancesReply()],
     }
-    return cluster
+    return cluster.with_empty_lists()
 
 
 def network_rows(run: Run) -> tuple[int, list[dict[str, str]]]:

@@ -6,8 +6,8 @@ import pytest
 
 from diegod.cli.terminal.errors import CliError
 from diegod.cli.upgrade import rolling
-from diegod.status.health import ClusterHealth
 from diegod.v1.cluster_pb2 import GetStatusReply
+from diegod.views.cluster_health import ClusterHealth
 
 
 async def prepare(version, monkeypatch):

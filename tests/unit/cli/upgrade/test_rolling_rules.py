@@ -17,11 +17,13 @@ from diegod.cli.rolling.rules import (
 )
 from diegod.cli.rolling.waiting import wait_until_stable
 from diegod.models.errors import DomainError, Reason
-from diegod.status.health import ClusterHealth
+from diegod.status.problems import ProblemFacts, find_problems
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import ActualLrp, Cell
+from diegod.views.cluster_health import ClusterHealth
 from tests.unit.scheduler.virtual_time import VirtualLoop
+from tests.unit.status.problems.clusters import crashes, healthy, instance, lasting, with_instances
 
 
 def status(connected="+++", short=(), total=0):
@@ -35,6 +37,10 @@ def status(connected="+++", short=(), total=0):
         short_lrps=[{"process_guid": name, "desired": 2} for name in short],
         short_lrps_total=total or len(short),
     )
+
+
+def health(status):
+    return ClusterHealth(status, problems=find_problems(ProblemFacts(status), 0)[0].problems)
 
 
 def test_followers_are_upgraded_first_and_routers_last():
@@ -59,7 +65,7 @@ def test_a_member_that_the_quorum_needs_is_not_restarted(connected, is_needed):
 
 def test_only_newly_missing_instances_stop_an_upgrade():
     def kinds(now, before, ignored=()):
-        return [each.kind for each in obstacles(ClusterHealth(now), before, ignored)]
+        return [each.kind for each in obstacles(health(now), health(before), ignored)]
 
     assert kinds(status(short="a"), status(short="a")) == []
     assert kinds(status(short="b"), status(short="a")) == ["instances"]
@@ -68,11 +74,15 @@ def test_only_newly_missing_instances_stop_an_upgrade():
     assert kinds(status("++-", short="b"), status(), ["instances"]) == ["member_disconnected"]
 
 
-def test_unencrypted_traffic_fails_the_health_check_but_stops_no_upgrade():
-    now = status()
-    now.bbs.known_alarms.add(kind="unencrypted", is_warning=True)
-    assert [each.kind for each in ClusterHealth(now).problems] == ["unencrypted"]
-    assert obstacles(ClusterHealth(now), now, ()) == []
+def test_a_crash_loop_or_a_preview_stops_no_upgrade():
+    facts = with_instances(healthy(), instance(for_s=5, **crashes(30, 18, 6)))
+    running = ClusterHealth(status(), problems=lasting(facts).problems)
+    crashed = ClusterHealth(status(short=["web"]), problems=running.problems)
+    assert obstacles(crashed, running, ()) == []
+    assert [each.kind for each in obstacles(crashed, health(status()), ())] == ["instances"]
+    facts.apps[0].expires_at.seconds = 1
+    crashed.problems = lasting(facts).problems
+    assert obstacles(crashed, health(status()), ()) == []
 
 
 @pytest.mark.parametrize(

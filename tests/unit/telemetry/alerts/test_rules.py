@@ -57,9 +57,11 @@ CASES = {
         20,
     ),
     "DiegodHostFault": Case({"diegod_host_alarms": "1x9"}, {"diegod_host_alarms": "0x9"}, 2),
-    "DiegodSiteFailing": Case({"diegod_failing_sites": "1x9"}, {"diegod_failing_sites": "0x9"}, 2),
+    "DiegodSiteFailing": Case(
+        {'diegod_problems{alert="DiegodSiteFailing"}': "1x9"}, {"diegod_healthy": "1x9"}, 2
+    ),
     "DiegodDatabaseAtRisk": Case(
-        {"diegod_database_alarms": "1x9"}, {"diegod_database_alarms": "0x9"}, 2
+        {'diegod_problems{alert="DiegodDatabaseAtRisk"}': "1x9"}, {"diegod_healthy": "1x9"}, 2
     ),
     "DiegodDatabaseFailedOver": Case(
         {"diegod_database_failovers": "1x9"}, {"diegod_database_failovers": "0x9"}, 2
@@ -162,6 +164,11 @@ CASES = {
         {"diegod_brain_waiting": "3x20", "diegod_brain_active": "1x20"},
         {"diegod_brain_waiting": "3x5 0 3x20", "diegod_brain_active": "1x20"},
         16,
+    ),
+    "DiegodWorkloadDown": Case(
+        {'diegod_problems{alert="DiegodWorkloadDown"}': "1x9"},
+        {'diegod_problems{kind="workload_down"}': "1x9"},  # of a preview
+        1,
     ),
     "DiegodLrpShort": Case(
         {'diegod_lrp_missing_instances{lrp="web"}': "1x20"},

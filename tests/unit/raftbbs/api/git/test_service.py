@@ -7,13 +7,12 @@ import pytest
 
 from diegod.internal.v1.command_pb2 import SaveGitConnection
 from diegod.models.errors import Reason
-from diegod.scheduler.core.alerts.alerting import MemberReport, find_problems
-from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.security.identity import Principal, Role
 from diegod.v1.user_pb2 import User
 from tests.unit.raftbbs.api.git.connected import SHOP_APP
 from tests.unit.raftbbs.api.teams import ADMIN, BLOG, SHOP
 from tests.unit.raftbbs.bbs import CLUSTER, refused
+from tests.unit.status.problems.clusters import alerts_of
 
 
 @pytest.mark.parametrize(
@@ -113,7 +112,7 @@ async def test_an_outdated_change_is_rejected(shop):
 async def test_each_failed_commit_produces_a_notification_with_its_log(shop):
     for _ in range(2):
         await shop.end(*await shop.deployment())
-        alerts = find_problems(ClusterSnapshot(), 0, [MemberReport("m1", shop.alarms())])
+        alerts = alerts_of(shop.alarms())
         [(key, text)] = alerts.items()
         assert key == ("DiegodCommitNotDeployed", f"shop/shop {shop.heads['main'][:7]}")
         assert "diegod app logs shop -d shop --deployment" in text

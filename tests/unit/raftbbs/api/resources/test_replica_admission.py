@@ -110,7 +110,8 @@ async def test_a_volume_that_can_fail_over_is_still_in_use(bbs: Bbs) -> None:
     for step in ("REPLICAS", "LOST"):
         await bbs.done(C1, report_primary=c.ReportPrimary(step=step, replicas=current, **row()))
     with bbs.handle.state() as state:
-        assert [each.kind for each in volume_alarms(state, ANN, 0)] == ["volume_failing_over"]
+        [alarm] = volume_alarms(state, [state.volume("data")], 0)
+    assert alarm.kind == "volume_failing_over"
     removal = api.RemoveVolumeRequest(name="data", accept_loss=True)
     assert "in use" in (await refused(VolumeService(bbs.handle).remove(removal, ANN))).message
 

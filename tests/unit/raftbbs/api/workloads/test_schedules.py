@@ -10,7 +10,6 @@ from diegod.v1 import task_pb2 as api
 from diegod.v1.cluster_pb2 import GetStatusRequest
 from diegod.v1.definition_pb2 import TaskParameter, TaskScheduleDefinition
 from diegod.v1.record_pb2 import Task, TaskSchedule
-from diegod.views.attention import blocked_concerns
 from tests.unit.raftbbs.bbs import ANN, BRAIN, Bbs, a_task, collected, refused, running
 
 PARAMETERS = [
@@ -236,8 +235,7 @@ async def test_the_status_reports_a_schedule_whose_run_hangs(tmp_path: Path) -> 
         next_day_ns = slot_ns + 86_400 * NS_PER_S
         skip = SkipSlots(name="nightly", row_revision=revision, slot_ns=next_day_ns, count=1)
         await bbs.done(BRAIN, skip_slots=skip)
-        [concern] = blocked_concerns(await service.get_status(GetStatusRequest(), ANN), [], 0)
-        assert "nightly skip runs" in concern.text
+        assert (await service.get_status(GetStatusRequest(), ANN)).hung_schedules == ["nightly"]
 
 
 async def test_a_pending_retry_is_reported_without_an_alarm(tmp_path: Path) -> None:

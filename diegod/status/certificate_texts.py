@@ -1,14 +1,10 @@
-"""Reads the state of routers and certificates, and describes it in words."""
+"""Describes the state of HTTPS certificates in words."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from diegod.models.quantities import age
 from diegod.models.timestamps import seconds
 from diegod.v1.ingress_pb2 import IngressCertificate
-
-if TYPE_CHECKING:
-    pass
 
 
 def state_text(certificate: IngressCertificate) -> str:
