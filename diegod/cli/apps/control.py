@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
@@ -71,7 +72,7 @@ async def _run(
     process: str,
 ) -> None:
     name = app_name(given)
-    async with session.client() as client:
+    async with client_for(session, "app", name) as client:
         with cancelled_by_sigterm():
             await action(session, client, name, process)
         if session.output not in (Output.TABLE, Output.WIDE):

@@ -13,6 +13,7 @@ from diegod.cli.apps.config_flags import (
     grant_answer,
 )
 from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.render import print_json, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
@@ -73,7 +74,7 @@ async def deploy(
         # Try again without the dependency cache
         diegod app deploy shop --no-cache
     """
-    async with session.client() as client:
+    async with client_for(session, "app", app_name(name)) as client:
         name, domain = app_name(name), caller_domain(client)
         reply = await client.git.deploy(
             name, domain=domain, branch=branch, options=flags.request(), cause=_CAUSE
@@ -132,7 +133,7 @@ async def deployments(session: Session, name: AppArgument = "") -> None:
         # Find out whether the last commit is deployed
         diegod app deployments shop
     """
-    async with session.client() as client:
+    async with client_for(session, "app", app_name(name)) as client:
         reply = await client.git.get(app_name(name), domain=caller_domain(client))
         found = await find_app(client, app_name(name))
     if why := reply.obstacle or reply.poll_error:

@@ -17,6 +17,7 @@ from diegod.cli.apps.group import app
 from diegod.cli.apps.result import print_result
 from diegod.cli.definition.flags import environment
 from diegod.cli.definition.secret_flags import secret_reference
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
@@ -92,7 +93,7 @@ async def env(
         ),
         secrets=[secret_reference(each) for each in secret or ()],
     )
-    async with session.client() as client:
+    async with client_for(session, "app", name) as client:
         if assignments or env_file or secret or unset:
             with cancelled_by_sigterm():
                 result = await change_variables(

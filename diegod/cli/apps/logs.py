@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.errors import NO_ANSWER, NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.log_flags import LogFlags, SearchFlags
 from diegod.cli.terminal.log_lines import LogStyle
@@ -67,7 +68,7 @@ async def logs(
     if bool(process) + build + release + deployment > 1:
         raise CliError("specify only one of --process, --build, --release and --deployment", USAGE)
     selection = search.selection(session.clock.wall(), flags.tail or None)
-    async with session.client() as client:
+    async with client_for(session, "app", app_name(name)) as client:
         found = await find_app(client, app_name(name))
         if build or release or deployment:
             writers = log_writers(session, prefixed(LogStyle(None, search.timestamps)))

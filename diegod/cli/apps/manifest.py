@@ -1,6 +1,7 @@
 """`diegod app manifest`: prints the manifest of a running app."""
 
 from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.render import print_json, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
@@ -22,7 +23,7 @@ async def manifest(session: Session, name: AppArgument = "") -> None:
     from diegod.deploy.apps.running_app import read_running_app  # slow to import
     from diegod.specs.apps.export import export_manifest
 
-    async with session.client() as client:
+    async with client_for(session, "app", app_name(name)) as client:
         running = await read_running_app(client, app_name(name))
     exported = export_manifest(running)
     (print_json if session.output is Output.JSON else print_yaml)(exported.document)

@@ -7,6 +7,7 @@ import typer
 from diegod.cli.apps.config_flags import ConfigFlags, GrantOption, grant_answer
 from diegod.cli.apps.group import AppArgument, app
 from diegod.cli.apps.manifest_flags import VarOption
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.durations import duration_ms
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
@@ -75,7 +76,7 @@ async def previews(
     is_change = bool(given.ByteSize() or grant)
     if off and is_change:
         raise CliError("--off cannot be used with settings for the previews", USAGE)
-    async with session.client() as client:
+    async with client_for(session, "app", app_name(name)) as client:
         name, domain = app_name(name), caller_domain(client)
         reply = await client.git.get(name, domain=domain)
         if off:

@@ -19,6 +19,7 @@ from diegod.cli.apps.config_flags import (
 )
 from diegod.cli.apps.manifest_flags import ManifestFlags
 from diegod.cli.apps.result import print_plan, print_result
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
@@ -130,7 +131,7 @@ async def push(
             plan = plan_push(target, options.flags, options.unset, bindings, expires=expiring)
             print_plan(session, plan)
         return
-    async with session.client() as client:
+    async with client_for(session, "app", *(each.name for each in targets)) as client:
         for target in targets:
             with cancelled_by_sigterm():
                 result = await push_app(session, client, target, options)

@@ -1,6 +1,7 @@
 """`diegod app releases`: lists the releases of an app."""
 
 from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
@@ -24,7 +25,7 @@ async def releases(session: Session, name: AppArgument = "") -> None:
         # Include the image of each release
         diegod app releases shop -o wide
     """
-    async with session.client() as client:
+    async with client_for(session, "app", app_name(name)) as client:
         found = (await find_app(client, app_name(name))).app
         rows = await client.apps.releases(found.name, domain=found.domain)
     if why := other_releases_text(found):

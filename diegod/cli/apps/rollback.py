@@ -7,6 +7,7 @@ import typer
 
 from diegod.cli.apps.group import AppArgument, app
 from diegod.cli.apps.result import print_result
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
@@ -46,6 +47,6 @@ async def rollback(
     if to and not re.fullmatch("v?[0-9]{1,9}", to):
         raise CliError(f'--to: "{to}" is not the number of a release, such as 12', USAGE)
     name, number = app_name(name), int(to.lstrip("v")) if to else None
-    async with session.client() as client:
+    async with client_for(session, "app", name) as client:
         with cancelled_by_sigterm():
             print_result(session, await roll_back(session, client, name, number))

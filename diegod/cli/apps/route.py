@@ -5,6 +5,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
@@ -41,6 +42,6 @@ async def route(
         raise CliError("specify the host name: diegod app route [APP] HOST", USAGE)
     name, host = (name, host) if host else ("", name)
     change = remove_host_name if remove else add_host_name
-    async with session.client() as client:
+    async with client_for(session, "app", app_name(name)) as client:
         with cancelled_by_sigterm():
             print_rows(session, _VIEW, await change(session, client, app_name(name), host))

@@ -8,6 +8,7 @@ import typer
 from diegod.cli.apps.group import AppArgument, CommandAfterDashes, app
 from diegod.cli.container_access.exec_flags import ExecFlags
 from diegod.cli.definition.flags import memory_of
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.task.submit import submit_task
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.tty_flags import InteractiveOption, NoTtyOption, TtyOption, wants_terminal
@@ -84,7 +85,7 @@ async def run(
     """
     session.invocation.passes_status = not flags.detach
     variables = overrides.variables(session)
-    async with session.client() as client:
+    async with client_for(session, "app", app_name(name)) as client:
         task = await app_task(client, app_name(name), command or [], flags.process, variables)
     override_task(task, variables, overrides.user, overrides.workdir)
     if flags.memory:

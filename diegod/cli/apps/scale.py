@@ -9,6 +9,7 @@ from diegod.cli.apps.group import app
 from diegod.cli.definition.autoscale_flags import AutoscaleFlags
 from diegod.cli.definition.flags import memory_of
 from diegod.cli.lrp.group import print_changed
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
@@ -69,7 +70,7 @@ async def scale(
     if not (counts or memory or autoscale.is_given):
         raise CliError("specify TYPE=N, such as web=3, or -m, or an autoscaling flag", USAGE)
     edit = autoscale.apply if autoscale.is_given else None
-    async with session.client() as client:
+    async with client_for(session, "app", app_name(name)) as client:
         with cancelled_by_sigterm():
             scaled = await scale_app(
                 session,

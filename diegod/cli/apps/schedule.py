@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.apps.group import AppArgument, CommandAfterDashes, app
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.durations import duration_ms
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import print_row, print_rows
@@ -86,7 +87,7 @@ async def schedule(
     if adds and not (job and flags.cron and command):
         raise CliError(f"a schedule needs a name, --cron and a command: {_FORM}", USAGE)
     name, view = app_name(name), app_schedule_view(session.clock.wall())
-    async with session.client() as client:
+    async with client_for(session, "app", name) as client:
         if command:
             line = command[0] if len(command) == 1 else shlex.join(command)
             new = AppSchedule(name=job, cron=flags.cron, time_zone=flags.zone, command=line)

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.render import print_fields, print_json, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
@@ -39,7 +40,7 @@ async def show(session: Session, name: AppArgument = "") -> None:
         # Print the first URL of an app
         diegod app show shop -o json | jq -r '.urls[0]'
     """
-    async with session.client() as client:
+    async with client_for(session, "app", app_name(name)) as client:
         found = await find_app(client, app_name(name))
         ingress = await client.ingress.get()
         rows = await client.lrps.instances(domain=found.app.domain)

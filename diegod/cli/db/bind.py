@@ -8,6 +8,7 @@ from diegod.cli.apps.config_flags import Allow5xxOption, SkipReleaseOption
 from diegod.cli.apps.result import print_result
 from diegod.cli.db.group import NameArgument, ReadOnlyOption, app
 from diegod.cli.db.output import print_result as print_database
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
@@ -93,7 +94,7 @@ async def bind(
         with_release_command=not no_release_command,
         allow_5xx=allow_5xx,
     )
-    async with session.client() as client:
+    async with client_for(session, "database", name) as client:
         with cancelled_by_sigterm():
             if old:
                 moved = ", ".join(await move_bindings(session, client, old, name, options))
@@ -120,7 +121,7 @@ async def unbind(
     """
     from diegod.deploy.bindings.targets import unbind_database
 
-    async with session.client() as client:
+    async with client_for(session, "database", name) as client:
         with cancelled_by_sigterm():
             result = await unbind_database(
                 session, client, name, app_name(target), allow_5xx=allow_5xx

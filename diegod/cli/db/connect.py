@@ -4,6 +4,7 @@ import sys
 
 from diegod.cli.container_access.local_ports import PortPair, listen, place_of
 from diegod.cli.db.group import NameArgument, ReadOnlyOption, app
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.render import print_json, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
@@ -24,7 +25,7 @@ async def connect(session: Session, name: NameArgument, read_only: ReadOnlyOptio
     from diegod.deploy.databases.connections import GuestAccess
     from diegod.deploy.databases.records import find_database
 
-    async with session.client() as client:
+    async with client_for(session, "database", name) as client:
         database = await find_database(client, name)
         access = GuestAccess(session, client, database, is_read_only=read_only)
         (listener,) = listen(["127.0.0.1"], PortPair(0, access.port))

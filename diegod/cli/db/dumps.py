@@ -10,6 +10,7 @@ import typer
 
 from diegod.cli.db.group import NameArgument, app
 from diegod.cli.db.output import print_result
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
@@ -68,7 +69,7 @@ async def import_(
         source = "curl -fL" if url[1].startswith("http") else "pg_dump -Fc"
         raise CliError(f"FILE cannot be a URL. Run: {source} URL | diegod db import NAME -", USAGE)
     dump = io.FileIO(0, closefd=False) if file == "-" else Path(file)
-    async with session.client() as client:
+    async with client_for(session, "database", name) as client:
         with cancelled_by_sigterm():
             result = await import_dump(
                 session, client, name, dump, new_name=new_name, only=only, row_security=row_security
@@ -101,7 +102,7 @@ async def export(
     if file == "-" and sys.stdout.isatty():
         raise CliError("a dump can be binary. Specify a file, or redirect standard output", USAGE)
     target = sys.stdout.buffer if file == "-" else Path(file)
-    async with session.client() as client:
+    async with client_for(session, "database", name) as client:
         with cancelled_by_sigterm():
             await export_dump(session, client, name, target)
     if file != "-":

@@ -1,6 +1,7 @@
 """`diegod db ls` and `db show`: print the state of databases."""
 
 from diegod.cli.db.group import NameArgument, app
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import DomainOption, verb
@@ -40,7 +41,7 @@ async def show(session: Session, name: NameArgument) -> None:
     from diegod.deploy.databases.inspection import show_database
     from diegod.views.databases import database_fields, database_view
 
-    async with session.client() as client:
+    async with client_for(session, "database", name) as client:
         summary = await show_database(client, name, with_queries=True)
     if session.output in _TABLES:
         print_fields(database_fields(summary, session.clock.wall()))

@@ -8,6 +8,7 @@ from diegod.cli.db.group import NameArgument, app
 from diegod.cli.db.output import print_result
 from diegod.cli.db.repository_flags import DatabaseRepositoryFlags
 from diegod.cli.db.size_flags import DatabaseSizeFlags
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.moments import parse_moment
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
@@ -67,7 +68,7 @@ async def restore(
         cell_id=cell,
         repository=repository.repository(session.environ),
     )
-    async with session.client() as client:
+    async with client_for(session, "database", name) as client:
         new, restored = await restore_database(
             session, client, name, new_name, moment, options, is_replacement=replacement
         )

@@ -6,6 +6,7 @@ import typer
 
 from diegod.cli.db.group import NameArgument, app
 from diegod.cli.db.output import print_result
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
 from diegod.cli.terminal.verbs import verb
@@ -35,7 +36,7 @@ async def rotate(
     """
     from diegod.deploy.databases.operations import rotate_passwords
 
-    async with session.client() as client:
+    async with client_for(session, "database", name) as client:
         with cancelled_by_sigterm():
             await rotate_passwords(session, client, name, only)
         await print_result(session, client, name)

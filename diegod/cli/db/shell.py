@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.db.group import NameArgument, app
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.database_tools.layout import CONSOLE_USER
@@ -37,7 +38,7 @@ async def open_shell(
     from diegod.deploy.databases.records import find_database
 
     session.invocation.passes_status = True
-    async with session.client() as client:
+    async with client_for(session, "database", name) as client:
         database = await find_database(client, name)
         return await run_attached(
             client,

@@ -5,6 +5,7 @@ from diegod.cli.db.group import NameArgument, app
 from diegod.cli.db.output import print_result
 from diegod.cli.db.repository_flags import DatabaseRepositoryFlags
 from diegod.cli.db.size_flags import DatabaseSizeFlags, ReplicasOption
+from diegod.cli.record.data_risks import client_for
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 
@@ -52,6 +53,6 @@ async def update(
         settings=configuration.settings,
         extensions=configuration.extensions,
     )
-    async with session.client() as client:
+    async with client_for(session, "database", name) as client:
         await update_database(session, client, name, options)
         await print_result(session, client, name)
