@@ -22,6 +22,7 @@ from tests.sim.checks.availability_check import AvailabilityCheck
 from tests.sim.checks.checkers import Auditor, StartChecks
 from tests.sim.checks.desired import shortcomings
 from tests.sim.checks.order_check import OrderCheck
+from tests.sim.checks.problem_check import ProblemCheck
 from tests.sim.checks.slot_retries import RetryBook
 from tests.sim.checks.slots import SlotBook
 from tests.sim.checks.status_check import StatusCheck
@@ -206,6 +207,7 @@ class Ring(SimulatedSystem):
         self.clients["auditor"].main(self.auditor.watch())
         self._compare_again()
         self.standings.sample()
+        ProblemCheck(self).sample()
 
     def _heal(self) -> None:
         """Restore a majority of the members, and all cells except possibly a lost one.
