@@ -93,7 +93,7 @@ async def test_faults_are_listed_linked_notified_and_ended(tmp_path_factory, tab
 
         dev.run("dev", "start", "cell-2").succeeded()
         compose_up(dev, 3600)
-        dev.run("task", "schedule", "rm", "badcron", "-y").succeeded()
+        dev.run("task", "schedule", "rm", "badcron").succeeded()
         dev.run("task", "cancel", *TASKS).succeeded()
         until("no problems", lambda: not listed(dev), 30)
         dev.run("status", "--check").succeeded()

@@ -67,7 +67,8 @@ class ProblemService:
             if domains := (user or User()).domains:
                 hide_ingress(facts.ingress, domains, state)
         now = seconds(facts.status.bbs.replicated_time)
-        reply, starts = find_problems(facts, now, self._starts, domains)
+        # A large outage takes a second to list, and the event loop sends the Raft heartbeats.
+        reply, starts = await asyncio.to_thread(find_problems, facts, now, self._starts, domains)
         self._starts = self._starts if domains else starts
         reply.has_recipients = self._has_recipients
         return reply
