@@ -6,7 +6,7 @@ exactly. It reads all rows only at first, and if the history that it needs was c
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 from sys import intern
 from typing import NamedTuple
@@ -14,7 +14,7 @@ from typing import NamedTuple
 from diegod.models.lifecycle.instance_counts import InstanceCondition, condition_of, counts_of
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
 from diegod.raftbbs.store.state import StateView
-from diegod.status.problems.workloads import is_untroubled
+from diegod.status.problems.workloads import is_untroubled, is_waiting
 from diegod.v1.record_pb2 import ActualLrp, Change, InstanceCounts
 
 _UPDATE_EVERY_S = 1.0
@@ -43,7 +43,8 @@ class InstanceSummary:
 
     lrps: Mapping[str, Mapping[InstanceGroup, int]]  # by process guid
     cells: Mapping[str, CellUse]
-    troubled: Mapping[str, Sequence[str]]  # the guids of those that `LrpFacts` needs, by LRP
+    #: The LRP of each instance that is not `is_untroubled`, and whether it `is_waiting`.
+    troubled: Mapping[str, tuple[str, bool]]
 
     def counts(self, process_guid: str) -> InstanceCounts:
         groups = self.lrps.get(process_guid, {})
@@ -75,14 +76,11 @@ class InstanceIndex:
         self._lrps: dict[str, Mapping[InstanceGroup, int]] = {}
         self._uses: dict[str, CellUse] = {}
         self._on_cell: defaultdict[str, set[str]] = defaultdict(set)
-        self._troubled: dict[str, str] = {}  # the LRP of each instance that is not `is_untroubled`
+        self._troubled: dict[str, tuple[str, bool]] = {}
 
     async def summary(self, state: StateView) -> InstanceSummary:
         await self._advance(state)
-        troubled = defaultdict[str, list[str]](list)
-        for guid, process_guid in self._troubled.items():
-            troubled[process_guid].append(guid)
-        return InstanceSummary(dict(self._lrps), dict(self._uses), troubled)
+        return InstanceSummary(dict(self._lrps), dict(self._uses), dict(self._troubled))
 
     async def guids_on(self, state: StateView, cell_id: str) -> list[str]:
         """Return the instances that run on a cell or are placed on it."""
@@ -126,7 +124,7 @@ class InstanceIndex:
             self._entries[guid] = self._entry(row)
             self._count(guid, self._entries[guid], 1)
             if not is_untroubled(row):
-                self._troubled[guid] = self._entries[guid].group.process_guid
+                self._troubled[guid] = self._entries[guid].group.process_guid, is_waiting(row)
 
     def _entry(self, row: ActualLrp) -> _Entry:
         """Build the entry for a row. Entries share their groups and cell IDs, to save memory."""

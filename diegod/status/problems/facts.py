@@ -24,6 +24,7 @@ class LrpFacts(NamedTuple):
     rows: Sequence[ActualLrp] = ()
     omitted: int = 0  # the further instances, all of which are `is_untroubled`
     databases: Collection[str] = ()  # the databases of its domain that it is bound to
+    waiting: int = 0  # yet more instances, which are `is_waiting` like one of `rows`
 
 
 @dataclass

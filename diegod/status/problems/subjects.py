@@ -55,7 +55,7 @@ class Subjects:
         for schedule in (x for x in facts.schedules if x.app):
             owner = app_subject(schedule.domain, schedule.app)
             self._add(f"schedule/{schedule.name}", schedule.domain, owner)
-        for lrp, _, _, databases in facts.lrps:
+        for lrp, _, _, databases, _ in facts.lrps:
             self._add_lrp(lrp)
             for name in databases:
                 self._dependents[database_subject(lrp.domain, name)].append(lrp_subject(lrp))

@@ -46,6 +46,13 @@ def is_untroubled(row: ActualLrp) -> bool:
     return is_ordinary and is_running and row.health != ActualLrp.UNHEALTHY
 
 
+def is_waiting(row: ActualLrp) -> bool:
+    """Whether the instance is starting, and nothing has failed."""
+    is_starting = row.state in (ActualLrp.UNCLAIMED, ActualLrp.CLAIMED)
+    has_fault = row.crash_count or row.crashed_at or row.placement_obstacle or row.stopping
+    return is_starting and row.presence == ActualLrp.ORDINARY and not has_fault
+
+
 def workload_problems(facts: ProblemFacts, subjects: Subjects, now: float) -> Iterator[Candidate]:
     """Yield at most one problem for each LRP: its worst."""
     servers, users = set(), defaultdict[tuple[str, str], list[str]](list)
@@ -132,7 +139,7 @@ def _of_instances(facts: LrpFacts, database: Database | None, now: float) -> Can
         return None
     is_global = lrp.mode == LrpDefinition.GLOBAL
     ordinary = [each for each in rows if each.presence == ActualLrp.ORDINARY]
-    wanted = facts.omitted + len(ordinary) if is_global else lrp.instances
+    wanted = facts.omitted + facts.waiting + len(ordinary) if is_global else lrp.instances
     serving = facts.omitted + sum(_serves(each, lrp) for each in rows)
     standbys = sum(is_standby(each, lrp) for each in rows)
     failing = [each for each in ordinary if not (_serves(each, lrp) or is_standby(each, lrp))]

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from diegod.models.lifecycle.crash_loops import RECOVERED_AFTER_S
 from diegod.status.problems import LrpFacts, ProblemFacts, find_problems
-from diegod.status.problems.workloads import START_GRACE_S, is_untroubled
+from diegod.status.problems.workloads import START_GRACE_S, is_untroubled, is_waiting
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.record_pb2 import ActualLrp
 
@@ -49,7 +49,9 @@ class ProblemCheck:
 
 def _without_untroubled(facts: LrpFacts) -> LrpFacts:
     troubled = [each for each in facts.rows if not is_untroubled(each)]
-    return LrpFacts(facts.lrp, troubled, len(facts.rows) - len(troubled))
+    unread = [*filter(is_waiting, troubled)][:-1]
+    read = [each for each in troubled if each not in unread]
+    return LrpFacts(facts.lrp, read, len(facts.rows) - len(troubled), waiting=len(unread))
 
 
 def _is_down(facts: LrpFacts) -> bool:

@@ -1,6 +1,7 @@
 """ListProblems: the leader collects the facts, and `status.problems` finds the problems."""
 
 import asyncio
+from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass, field
 
@@ -28,7 +29,7 @@ from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.git_pb2 import GitConnection
 from diegod.v1.ingress_pb2 import GetIngressReply, GetIngressRequest
 from diegod.v1.problem_pb2 import ListProblemsReply, ListProblemsRequest
-from diegod.v1.record_pb2 import App, Cell, DesiredLrp, Volume
+from diegod.v1.record_pb2 import ActualLrp, App, Cell, DesiredLrp, Volume
 from diegod.v1.user_pb2 import User
 
 _Version = tuple[str, int]
@@ -107,16 +108,21 @@ class ProblemService:
     async def _lrps(
         self, state: StateView, rows: WorkloadRows, with_databases: Collection[str]
     ) -> list[LrpFacts]:
-        found, bound = [], {}
+        """Read only the instances that can explain a problem, and one of those that wait."""
+        found, bound, waiting = [], {}, Counter[str]()
+        troubled = defaultdict[str, list[ActualLrp]](list)
+        async for instance, (guid, is_waiting) in unhurried(iter(rows.summary.troubled.items())):
+            waiting[guid] += is_waiting
+            if not (is_waiting and waiting[guid] > 1):
+                troubled[guid] += filter(None, [state.actual_lrp(instance)])
         async for lrp in unhurried(iter(rows.lrps)):
             guid, version = lrp.process_guid, (lrp.process_guid, lrp.definition_revision)
             if lrp.domain in with_databases:
                 known = self._bound.get(version)
                 bound[version] = _bound_databases(state, lrp) if known is None else known
-            guids = unhurried(iter(rows.summary.troubled.get(guid, ())))
-            troubled = [row async for each in guids if (row := state.actual_lrp(each))]
-            total = sum(rows.summary.lrps.get(guid, {}).values())
-            found.append(LrpFacts(lrp, troubled, total - len(troubled), bound.get(version, ())))
+            read, unread = troubled[guid], max(0, waiting[guid] - 1)
+            serving = sum(rows.summary.lrps.get(guid, {}).values()) - len(read) - unread
+            found.append(LrpFacts(lrp, read, serving, bound.get(version, ()), unread))
         self._bound = bound
         return found
 

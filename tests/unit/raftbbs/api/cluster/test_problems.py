@@ -5,12 +5,14 @@ import time
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.raftbbs.api.auth.permissions import Permissions
+from diegod.raftbbs.api.cluster import problems
 from diegod.raftbbs.api.cluster.ingress import IngressService
 from diegod.raftbbs.api.cluster.network_status import NetworkStatusService
 from diegod.raftbbs.api.cluster.problems import ProblemService
 from diegod.raftbbs.api.cluster.service import ClusterService
 from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.security.identity import Principal, Role
+from diegod.status.problems import find_problems
 from diegod.v1.problem_pb2 import ListProblemsRequest
 from diegod.v1.user_pb2 import User
 from diegod.world import SystemClock
@@ -89,3 +91,17 @@ async def test_only_the_brain_reports_whether_notifications_have_a_recipient(tmp
         await ask(BRAIN, has_recipients=True)
         reply = await ask(SHOP, unless_notified=True)
         assert (reply.has_recipients, len(reply.problems)) == (True, 0)
+
+
+async def test_the_leader_reads_only_one_of_the_instances_that_wait(tmp_path, monkeypatch):
+    seen = []
+    monkeypatch.setattr(problems, "find_problems", lambda *x: seen.append(x) or find_problems(*x))
+    async with two_teams(tmp_path / "m1") as teams:
+        await teams.bbs.with_brain()
+        revision = (await teams.lrp(SHOP, an_lrp(domain="shop", instances=5))).provenance.revision
+        for index in range(5):
+            create = c.CreateInstance(process_guid="web", index=index, desired_revision=revision)
+            await teams.bbs.done(BRAIN, create_instance=create)
+        assert (await problems_of(teams.bbs)).is_healthy
+    [web] = seen[0][0].lrps
+    assert (len(web.rows), web.omitted, web.waiting) == (1, 0, 4)
