@@ -113,7 +113,7 @@ POSTGRES = ManagedEngine(
     url="postgresql://{role}:{password}@{address}/" + DATABASE,
     console=("env", f"PGUSER={CONSOLE_ROLE}", f"PGDATABASE={DATABASE}", _CAN_WRITE, "psql"),
     termination_arguments=("-c", "select pg_terminate_backend({pid})"),
-    queries_command=tool_command("postgres_activity"),
+    queries_command=(*tool_command("postgres_activity"),),
     export_command=(*_PG_DUMP, DATABASE),
     export_diagnosis=_as_superuser("psql", "-XAt", f"-c{_EXPORT_NEEDS}"),
     omitted_databases=OmittedDatabases(_LIST, (DATABASE,), _PG_DUMP),
