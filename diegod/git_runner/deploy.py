@@ -30,23 +30,19 @@ from diegod.world import SystemClock
 
 #: A call outlasts the election of a new leader, and a restart of the cell's agent.
 _TIMEOUT_S = 60.0
-_OUTPUT_CHARS_MAX = 100_000
 
 
 class _LoggingCaller(Caller):
     def __init__(self, client: Client) -> None:
         self.clock, self.environ, self._client = SystemClock(), {}, client
-        self.last_output = ""  # of the current step
         self._last_note = ""
 
     def report(self, event: events.DeployEvent) -> None:
         match event:
             case events.BuildOutput():
                 sys.stdout.write(event.text)
-                self.last_output = (self.last_output + event.text)[-_OUTPUT_CHARS_MAX:]
             case events.StepStarted():
                 sys.stdout.write(f"-----> {one_line(event.text)}\n")
-                self.last_output = ""
             case events.UploadProgress() | events.InternalStep():
                 pass
             case _ if event.text not in ("", self._last_note):
@@ -107,15 +103,13 @@ def _remove_links(caller: Caller, checkout: Checkout) -> None:
         caller.note(f"note: the link {link} is omitted, because it points outside the repository")
 
 
-def _failure(error: DeployError, output: str) -> GitResult:
+def _failure(error: DeployError) -> GitResult:
     sys.stdout.writelines(f"{one_line(x)}\n" for x in (*error.details, f"error: {error.message}"))
     if error.reason is Reason.INVALID_REQUEST:
-        causes = [*error.details][:1]  # the first problem of a file
-    else:
-        logged = (each.split(" | ", 1)[-1] for each in error.details)  # without the instance's name
-        causes = [failure_cause(output), failure_cause("\n".join(logged))]
-    # The error of a build or of a crash can already quote its cause.
-    excerpt = "".join(f" [{each}]" for each in causes if each not in error.message)
+        cause = next(iter(error.details), "")  # the first problem of a file
+    else:  # the lines of a log start with the instance's name
+        cause = failure_cause("\n".join(each.split(" | ", 1)[-1] for each in error.details))
+    excerpt = f" [{cause}]" if cause else ""
     return GitResult(
         state=GitDeployment.FAILED,
         failure_reason=one_line(error.message + excerpt),
@@ -133,9 +127,9 @@ async def main() -> int:
             result = await _deploy(caller, client)
         except GitError as error:
             why = f"cannot check out the commit: {error}"
-            result = _failure(DeployError(Reason.FAILED, why), caller.last_output)
+            result = _failure(DeployError(Reason.FAILED, why))
         except DomainError as error:
-            result = _failure(as_deploy_error(error), caller.last_output)
+            result = _failure(as_deploy_error(error))
         try:
             await client.git.report(result=result)
         except DomainError as error:

@@ -59,8 +59,8 @@ def failure_cause(output: str) -> str:
     return _shortened(one_line(cause)).rstrip(".")
 
 
-def _is_summary(message: str) -> bool:
-    return message.startswith("error: ") and not any(x.search(message) for x in _CAUSES[:2])
+def _is_summary(line: str) -> bool:
+    return line.startswith("error: ") and not any(x.search(line) for x in _CAUSES[:2])
 
 
 def _messages(lines: Sequence[str]) -> list[str]:

@@ -12,14 +12,13 @@ from diegod.deploy.apps import dockerfile
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.preparation import PreparedPush
 from diegod.deploy.apps.sizing import build_with_limit
-from diegod.deploy.apps.tasks import new_task_guid, read_failure_cause, run_task
+from diegod.deploy.apps.tasks import explain_failure, new_task_guid, run_task
 from diegod.deploy.checks.capacity import fit_task
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.quantities import amount
 from diegod.specs.apps.bindings import with_databases
 from diegod.specs.capacity import image_cells
-from diegod.status.workload_texts import failure_text
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
@@ -164,8 +163,8 @@ async def _stage(app: LockedApp, definition: TaskDefinition, config: AppConfig) 
                 f". Domain {app.domain} has a quota, so a build gets only what is unreserved, in "
                 "the quota and on the cell. Stop another workload, or let an admin raise the quota"
             )
-        parts = failure_text(task, definition), await read_failure_cause(app.client, task)
-        raise DeployError(Reason.FAILED, f"the build {': '.join(filter(None, parts))}{hint}")
+        why = await explain_failure(app.client, task, definition)
+        raise DeployError(Reason.FAILED, f"the build {why}{hint}")
     return task.built_image
 
 

@@ -13,7 +13,7 @@ from diegod.deploy.apps.preflight import check_definitions
 from diegod.deploy.apps.rollout import roll_out
 from diegod.deploy.apps.sampling import sample_app
 from diegod.deploy.apps.sizing import check_release_task, check_sizes, process_memory
-from diegod.deploy.apps.tasks import new_task_guid, run_task
+from diegod.deploy.apps.tasks import explain_failure, new_task_guid, run_task
 from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.apps.volumes import check_file_locks, check_volumes, create_volumes
 from diegod.deploy.databases.lock_waits import lock_waits_reported
@@ -223,6 +223,5 @@ async def _run_release_command(app: LockedApp, release: Release, like: LrpDefini
         )
     if task.failed:
         hint = ". Raise the app's limit with -m" if task.failure == task.OUT_OF_MEMORY else ""
-        raise DeployError(
-            Reason.FAILED, f"the release command {failure_text(task, definition)}{hint}", undo
-        )
+        why = await explain_failure(app.client, task, definition)
+        raise DeployError(Reason.FAILED, f"the release command {why}{hint}", undo)

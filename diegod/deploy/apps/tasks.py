@@ -9,6 +9,7 @@ from diegod.deploy.waiting.pulls import pulls_reported
 from diegod.deploy.waiting.task_follower import TaskFollower
 from diegod.models.errors import DomainError
 from diegod.status.failure_cause import SEARCHED_LINES, failure_cause
+from diegod.status.workload_texts import failure_text
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 from diegod.v1.stream_pb2 import LogChunk
@@ -41,3 +42,9 @@ async def read_failure_cause(client: Client, task: Task) -> str:
         return failure_cause(await client.logs(task, tail_lines=SEARCHED_LINES).text())
     except DomainError:  # the failure is still reported, with its exit status
         return ""
+
+
+async def explain_failure(client: Client, task: Task, definition: TaskDefinition) -> str:
+    """Describe a failed task, with its cause. The caller supplies the subject."""
+    parts = failure_text(task, definition), await read_failure_cause(client, task)
+    return ": ".join(filter(None, parts))

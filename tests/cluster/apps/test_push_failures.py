@@ -70,7 +70,8 @@ def test_a_build_timeout_fails_the_push(app):
 def test_a_failing_release_command_fails_the_push(app):
     app.write("Procfile", "release: echo table $((6 * 7)) exists; exit 2")
     done = app.push("-e", "GREETING=!")
-    assert_failed(done, 1, "table 42", "release command failed with exit status 2", STILL_SERVING)
+    cause = "release command failed with exit status 2: table 42 exists"
+    assert_failed(done, 1, "table 42", cause, STILL_SERVING)
     states = app.release_states()
     assert states[-1] == "FAILED"
     assert app.records("app", "env", "site") == []
