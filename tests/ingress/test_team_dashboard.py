@@ -383,7 +383,8 @@ def test_dashboard_actions_work_on_a_service_a_task_and_a_cell(team, tmp_path):
     )
     act("schedule/run", "nightly")
     act("schedule/backup", "nightly")
-    assert "diegod backup setup" in team.act(cookie, "cluster/backup", "")[-1]["error"]
+    *notes, last = team.act(cookie, "cluster/backup", "")  # without set-up, the backups are local
+    assert ("diegod backup setup" in str(notes), last) == (True, {"result": "done"})
     team.site.run("backup", "setup", str(tmp_path), "--recovery-file", "recovery")
     before = len(records(team, "backup", "ls"))
     act("cluster/backup", "", "")
