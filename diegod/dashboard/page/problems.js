@@ -1,5 +1,6 @@
 // Shows the cluster's problems. The BBS leader decides what is one, and how serious it is.
 import { command, keep, make, say, set } from "./elements.js";
+import { withLocalTimes } from "./local_times.js";
 import { moment, since } from "./quantities.js";
 
 // The problems that affect the record at this address. An app's tabs follow its name.
@@ -25,7 +26,7 @@ function newProblem(problem) {
 function fillProblem(item, problem) {
   const [, text, age] = item.children;
   set(item, "class", problem.serious && "serious");
-  say(text, problem.text);
+  say(text, withLocalTimes(problem.text));
   say(age, problem.since ? `for ${since(problem.since)}` : "");
   set(age, "title", moment(problem.since) || null);
   say(item.lastChild, problem.lines.join("\n"));

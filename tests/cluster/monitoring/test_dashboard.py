@@ -120,6 +120,8 @@ async def test_a_rollback_names_its_target_and_skips_a_restart(dev: Dev, tab: Ta
         assert ended(serving).status == 130
 
 
+@ONLY_EXEC
+@pytest.mark.ci
 async def test_the_dashboard_shows_cluster_changes_live(dev: Dev, tab: Tab) -> None:
     serving = dev.terminal.start("dashboard", "--print-url")
     try:

@@ -155,7 +155,7 @@ async def show_logs(tab: Tab) -> None:
 async def test_the_logs_of_a_period_are_searchable_and_show_all_notices(
     tab: Tab, site: Site
 ) -> None:
-    texts = {100: b"early\n", 200: b"first\n", 300: b"second\n", 400: b"late\n"}
+    texts = {200: b"first\n", 300: b"second\n"}
     chunks = [LogChunk(data=data, at={"seconds": at}) for at, data in texts.items()]
     log = {"owner": {"process_guid": "web"}, "instance_guid": "former"}
     site.cluster.streams["LogService/Read"] = [ReadLogsReply(chunks=chunks, has_gap=True)]
@@ -167,6 +167,8 @@ async def test_the_logs_of_a_period_are_searchable_and_show_all_notices(
     await tab.click("Build")
     await tab.value("part.showPeriod({ since: 150, until: 350.5 })")
     await tab.shows("main", "first", "2 lines in this period", MARKUP, "has been deleted")
+    request = site.cluster.asked("LogService/Read")[-1]  # the cell applies the period
+    assert (request.since.ToMilliseconds(), request.until.ToMilliseconds()) == (150_000, 350_500)
     await tab.type("input[type=search]", "E")
     await tab.enter()
     await tab.shows("main", "second", "1 line matches")
@@ -273,6 +275,17 @@ async def test_alarms_about_the_same_thing_are_all_listed(tab: Tab, site: Site) 
     alarms = [problem_row(ClusterProblem(subject="cluster", cause=x), {}, None) for x in "ab"]
     site.board.set_cluster({"leader": "bbs-1", "alarms": alarms})
     await tab.until("document.querySelectorAll('#alarms li').length == 2")
+
+
+async def test_a_problem_has_the_time_zone_of_the_browser(tab: Tab, site: Site) -> None:
+    await tab.tell("Emulation.setTimezoneOverride", timezoneId="Asia/Kathmandu")
+    problem = {"page": "", "about": "web", "text": "since 2026-12-24 08:00 UTC", "lines": []}
+    shown = await tab.value(f"""import("./problems.js").then(({{ fillProblems }}) => {{
+      const list = document.createElement("ul");
+      fillProblems(list, [{json.dumps(problem)}]);
+      return list.textContent;
+    }})""")
+    assert shown.endswith("since 2026-12-24 13:45")
 
 
 async def test_the_charts_of_an_lrp_have_units_and_limits(tab: Tab, site: Site) -> None:
