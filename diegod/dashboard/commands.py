@@ -107,6 +107,8 @@ def of_volume(volume: Volume, schedules: Sequence[TaskSchedule]) -> Iterator[Com
     if volume.removing:
         return
     yield "show its details", ("volume", "show", name)
+    if volume.replicated_by:  # the database archives to its own repository
+        return
     for folder in volume.folders:
         if folder.replication.HasField("failover"):
             index = ("--index", str(folder.index)) if len(volume.folders) > 1 else ()

@@ -46,6 +46,7 @@ def volume_row(
         "domain": volume.domain,
         "driver": volume.driver or LOCAL,
         "shared": volume.shared,
+        "replicated_by": volume.replicated_by,
         "size_mb": volume.size_mb,
         "used_mb": sum(used_mb(status, folder) for folder in volume.folders),
         "cell": volume.cell_id,

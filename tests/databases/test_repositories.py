@@ -1,11 +1,13 @@
 """Databases with their own S3 or SFTP repository."""
 
+import asyncio
 import json
 from datetime import datetime
 
 import pytest
 
 from diegod.database_tools.layout import TABLE_DIRECTORY
+from tests.cluster.dashboard import WAIT_S, check_page, opened_dashboard, visit
 from tests.cluster.waiting import until
 from tests.databases.recovery import (
     PGBACKREST,
@@ -287,12 +289,25 @@ def test_an_archive_survives_only_with_its_key(db, tmp_path):
         shown = db.run("show", "shop").out
         is_claimed = "its own repository has the writes" in shown
         assert is_claimed != ("key is not backed up" in shown), shown
+        texts = "sftp://tester@store", "has the writes" if is_claimed else "key is not backed up"
+        page = check_page(db.cluster.dev.terminal, tmp_path, "database/default/shop", *texts)
+        assert is_claimed != ("no off-site copy" in page), page
         return is_claimed
+
+    async def back_up_from_the_page():
+        async with opened_dashboard(db.cluster.dev.terminal, tmp_path) as tab:
+            await visit(tab, f"volume/{volume_of(db, 'shop')}", "off-site backup")
+            await tab.click("Back up the cluster now")
+            await tab.shows("dialog", "Done.", volume_of(db, "shop"), within_s=WAIT_S)
+            await tab.click("Close")
+            await tab.until(r"/off-site backup\s+\d+s ago\s+(driver|backup)/.test(main.innerText)")
+            await visit(tab, "volumes?q=shop", "Off-site backup", "s ago")
+            assert await tab.violations() == []
 
     with repository_server(db.cluster, "sftp", tmp_path) as (flags, _):
         db.run("create", "shop", "-m", "128")
         with offsite_backups(db.cluster, tmp_path):
-            run("backup", "now")
+            asyncio.run(back_up_from_the_page())
             db.run("update", "shop", *flags)
             await_report(db, "shop", lambda x: x.get("windows"))
             assert not survives()

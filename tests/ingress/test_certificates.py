@@ -1,5 +1,6 @@
 """ACME certificates for a real app: orders, files, a change of CA, renewals and restarts."""
 
+import asyncio
 import json
 import socket
 import ssl
@@ -13,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.cluster.dashboard import check_page, opened_dashboard, visit
 from tests.cluster.pebble import pebble, served_certificate
 from tests.cluster.waiting import until
 from tests.ingress.site import Site, running_site
@@ -121,8 +123,23 @@ def _check_a_failed_order(site: Site) -> None:
     assert "connection refused" in site.run("status").out
     assert site.router.is_ready()
     assert served_certificate(site.https_port, BROKEN).hostnames == ()
+    asyncio.run(_check_the_pages(site))
     site.run("lrp", "update", "shop", "--route-rm", BROKEN)
     until("it is forgotten", lambda: BROKEN not in certificates(site), _WAIT_S)
+
+
+async def _check_the_pages(site: Site) -> None:
+    async with opened_dashboard(site.dev.terminal, site.certificates.parent) as tab:
+        for page, texts in {
+            "certificates": (SHOP, WILDCARD, "expires in 89d", "failed", "connection refused"),
+            f"certificate/{SHOP}": ("valid", "Pebble Intermediate CA", "SHA-256", "Routes"),
+            f"certificate/{BROKEN}": ("failed", "connection refused", "next attempt"),
+            f"route/{SHOP}": (f"https://{SHOP}:{site.https_port}/", "valid"),
+            "routes": (BROKEN, "failed", "expires in 89d"),
+            "routers": ("connected", "ACME server"),
+        }.items():
+            await visit(tab, page, *texts)
+            assert await tab.violations() == []
 
 
 def _check_that_a_file_wins(site: Site) -> None:
@@ -137,6 +154,8 @@ def _check_that_a_file_wins(site: Site) -> None:
     until(
         "the alarm", lambda: "own expires in 2d. To fix: replace" in site.run("status").out, _WAIT_S
     )
+    texts = "expiring", "expires in 2d", name
+    check_page(site.dev.terminal, site.certificates.parent, "certificate/own", *texts)
     url = f"http://127.0.0.1:{site.router.health_port}/metrics"
     with urllib.request.urlopen(url, timeout=30) as reply:
         metrics = reply.read().decode()

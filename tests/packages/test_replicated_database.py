@@ -1,9 +1,11 @@
 """The lifecycle of a database with three members. The tests share it, and run in this order."""
 
+import asyncio
 import json
 import re
 import shlex
 import shutil
+import subprocess
 import time
 from contextlib import ExitStack
 
@@ -11,6 +13,9 @@ import pytest
 import yaml
 
 from diegod.database_tools import pgbackrest
+from tests.cluster.browser import chromium
+from tests.cluster.dashboard import visit
+from tests.cluster.network_namespace import network_of
 from tests.cluster.waiting import until
 from tests.packages import members
 from tests.packages.command_line import CommandLine
@@ -246,6 +251,32 @@ def test_a_failover_retains_new_passwords_and_temporary_roles(db):
     until("the temporary role", lambda: logs_in(guest))
     db.operator.run("systemctl stop connect")
     assert [*map(logs_in, (old, guest, "$DATABASE_URL"))] == [False, False, True]
+
+
+def test_the_dashboard_follows_a_switchover(db, tmp_path):
+    async def work(url):
+        async with chromium(tmp_path / "profile") as tab:
+            await tab.open(f"{url}#/databases")
+            await tab.shows("main", NAME, "running", within_s=60)
+            old = db.roles()["primary"].name
+            texts = f"{old}: primary", "synchronous standby", "sftp:", "if all machines are lost"
+            await visit(tab, f"database/default/{NAME}", *texts)
+            await asyncio.to_thread(switch_over, db)
+            new = db.roles()["primary"].name
+            await tab.shows("main", f"{new}: primary", f"from {old} to {new}", within_s=60)
+            assert await tab.value(r"/failover\s+ready/.test(main.innerText)")
+            shown = await visit(tab, f"volume/db_{NAME}_default", "own repository", *MACHINES)
+            assert "volume backup" not in shown
+            await tab.click("see the database's own repository")
+            await tab.shows("main", "sftp:")
+            assert tab.complaints == []
+
+    serving = db.operator.start("exec diegod dashboard --print-url", stdout=subprocess.PIPE)
+    try:
+        with network_of(db.operator.pid):
+            asyncio.run(work(serving.stdout.readline().strip()))
+    finally:
+        serving.terminate()
 
 
 def test_two_commands_undo_a_mistake(db):

@@ -52,6 +52,10 @@ const offsiteSpans = ({ offsite_backups: backups }) => backups.flatMap((each) =>
   each.problem && { text: each.problem, look: "detail" },
 ]);
 
+const withoutOffsite = ({ domain, replicated_by: database }) => (database
+  ? linkTo("database", `${domain}/${database}`, "see the database's own repository")
+  : { text: "none", look: "faint" });
+
 // Backup tasks write to a repository of the user's own. Most volumes have none.
 const taskSpans = (row) => (row.backups.length || row.schedules.length ? backupSpans(row) : []);
 
@@ -108,7 +112,7 @@ const columns = [
   { title: "Size", number: true, text: size },
   { title: "Used by", spans: (row) => userSpans(row).map(line) },
   { title: "Local backups", optional: true, spans: localSpans },
-  { title: "Off-site backup", spans: (row) => (row.offsite_backups.length ? offsiteSpans(row) : [{ text: "none", look: "faint" }]) },
+  { title: "Off-site backup", spans: (row) => (row.offsite_backups.length ? offsiteSpans(row) : [withoutOffsite(row)]) },
   { title: "Last backup task", optional: true, spans: taskSpans },
   { title: "Backup schedule", optional: true, spans: scheduleSpans },
 ];
@@ -150,7 +154,7 @@ export function volumePage(name) {
     ...replicationFields(row),
     ["used by", userSpans(row)],
     ["local backups", row.local_backups.length ? localSpans(row) : "none"],
-    ["off-site backup", row.offsite_backups.length ? offsiteSpans(row) : "none"],
+    ["off-site backup", row.offsite_backups.length ? offsiteSpans(row) : withoutOffsite(row)],
     ["last backup task", taskSpans(row)],
     ["backup schedule", scheduleSpans(row)],
     ["driver", row.driver],

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG
 from tests.cluster.dashboard import UNCHANGED, act, opened_dashboard, result_of, submit, visit
 from tests.cluster.dev import ONLY_EXEC
 
@@ -105,6 +106,17 @@ async def test_a_service_is_done_only_after_a_change_and_its_page_empties_with_i
         run(dev, "lrp", "rm", "worker", "-y")
     shown = await tab.shows("main", "This LRP does not exist", "Story", within_s=30)
     assert ("Details" in shown, "Versions" in shown, await tab.value(BUTTONS)) == (False, False, 0)
+
+
+async def test_a_project_is_stopped_and_started_only_once(dev, tab):
+    tags = {PROJECT_TAG: "default", SERVICE_TAG: "part"}
+    apply(dev, {"kind": "lrp", "name": "part", "metric_tags": tags, **script("exec sleep 600")})
+    try:
+        for action in ("project/stop", "project/start"):
+            results = [await result_of(tab, action, "default") for _ in range(2)]
+            assert results == ["done", "unchanged"], action
+    finally:
+        run(dev, "lrp", "rm", "part", "-y")
 
 
 async def test_one_failure_among_200_tasks_is_counted_and_a_cancellation_is_not(dev, tab):

@@ -1,11 +1,13 @@
 """A volume's cell is lost, the volume is created again, and its data comes back from a backup."""
 
+import asyncio
 import shutil
 from pathlib import Path
 
 import pytest
 
 from tests.backups.restic_files import create_repository
+from tests.cluster.dashboard import WAIT_S, opened_dashboard, visit
 from tests.cluster.dev import Dev, dev_cluster
 from tests.cluster.terminal import Terminal
 from tests.cluster.waiting import until
@@ -22,6 +24,16 @@ def backups(dev: Dev) -> list[dict[str, object]]:
 
 def run_schedule(dev: Dev) -> None:
     dev.run("task", "dispatch", "backup-data", "--wait").succeeded()
+
+
+async def back_up_from_the_page(dev: Dev) -> None:
+    async with opened_dashboard(dev.terminal, dev.terminal.home) as tab:
+        await visit(tab, "volume/data", "last backup task", "0 0 29 2 *", "succeeded")
+        await tab.click("Back up now")
+        await tab.shows("dialog", "has succeeded", "Done.", within_s=WAIT_S)
+        await tab.click("Close")
+        await tab.shows('[aria-label="Recent backups"]', "backup-data-dispatched-")
+        assert await tab.violations() == []
 
 
 def rows(dev: Dev) -> str:
@@ -57,8 +69,8 @@ def test_the_data_of_a_lost_cell_is_restored(terminal: Terminal) -> None:
 
         # A schedule that runs before the restore: it prunes only what it has written itself.
         dev.run("task", "run", "--rm", "-v", "data:/d", "--", "rm", "/d/rows").succeeded()
-        for _ in range(2):
-            run_schedule(dev)
+        run_schedule(dev)
+        asyncio.run(back_up_from_the_page(dev))
         assert [each["current"] for each in backups(dev)][:2] == [False, True]
         rejected = dev.run("volume", "restore", "data", *REPOSITORY)
         assert (rejected.status, rows(dev)) == (4, "")
