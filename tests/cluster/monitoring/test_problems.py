@@ -1,6 +1,8 @@
 """Real faults of workloads and cells reach every output, and end when they are repaired."""
 
+import asyncio
 import signal
+import time
 import urllib.request
 from contextlib import ExitStack, contextmanager
 
@@ -12,6 +14,7 @@ from tests.cluster.pushed_app import busybox_archive
 from tests.cluster.terminal import ended, new_terminal
 from tests.cluster.waiting import until
 from tests.ingress.test_history import webhook
+from tests.packages.releases import FORMAT_7_COMMIT, unpack_source
 from tests.unit.raftbbs.bbs import a_task
 
 pytestmark = [pytest.mark.root, pytest.mark.long, pytest.mark.timeout(900)]
@@ -33,7 +36,7 @@ def listed(terminal):
 
 
 @contextmanager
-def with_metrics(dev):
+def new_brain(dev, terminal):
     """Replace the brain with one that has a metrics port. Yield a function that scrapes it."""
 
     def scrape():
@@ -42,7 +45,7 @@ def with_metrics(dev):
 
     [port], [file] = free_ports(1), (dev.directory / "parts/brain-1").glob("*.toml")
     dev.run("dev", "kill", "brain-1").succeeded()
-    terminal = dev.terminal.with_environ(DIEGOD_TELEMETRY__METRICS=f"127.0.0.1:{port}")
+    terminal = terminal.with_environ(DIEGOD_TELEMETRY__METRICS=f"127.0.0.1:{port}")
     brain = terminal.start("--role=brain", "--config", str(file))
     try:
         yield scrape
@@ -62,7 +65,10 @@ async def test_faults_are_listed_linked_notified_and_ended(tmp_path_factory, tab
         address, notifications = stack.enter_context(webhook())
         dev = stack.enter_context(dev_cluster(terminal, "runc", "--cells", "2"))
         dev.run("config", "set", "alerts.to", address).succeeded()
-        metrics, archive = stack.enter_context(with_metrics(dev)), busybox_archive(terminal.home)
+        metrics, archive = (
+            stack.enter_context(new_brain(dev, terminal)),
+            busybox_archive(terminal.home),
+        )
         dev.run("image", "import", str(archive), "--name", "box:1").succeeded()
         until("health", lambda: not listed(dev), WAIT_S)
         dev.run("cell", "cordon", "cell-2").succeeded()
@@ -123,3 +129,37 @@ async def check_dashboard(dev, tab, found):
     finally:
         serving.send_signal(signal.SIGINT)
         ended(serving)
+
+
+async def recorded_alerts(dev):
+    async with dev.client() as client:
+        return (await client.brains.lock()).alerts
+
+
+def test_an_upgrade_from_0_6_neither_repeats_nor_ends_a_notification(tmp_path_factory):
+    home, source = tmp_path_factory.mktemp("old") / "home", tmp_path_factory.mktemp("release")
+    unpack_source(FORMAT_7_COMMIT, source)
+    terminal = new_terminal(home)
+    with ExitStack() as stack:
+        address, notifications = stack.enter_context(webhook())
+        earlier = terminal.with_environ(PYTHONPATH=str(source))
+        old = stack.enter_context(dev_cluster(earlier, "exec", "--cells", "2"))
+        assert "0.6" in old.run("version").out
+        old.run("config", "set", "alerts.to", address).succeeded()
+        terminal.run("status", "--check").succeeded()
+        old.run("lrp", "run", "broken", "--detach", "--", "false").succeeded()
+        until("a notification", lambda: "DiegodCrashLoop" in str(notifications), WAIT_S)
+        assert terminal.run("status", "--check").status == 1
+        assert "crash_loop" in listed(terminal)
+
+        with new_brain(old, terminal) as metrics:
+            old.run("dev", "kill", "cell-2").succeeded()
+            until("the new brain's", lambda: "DiegodCellMissing" in str(notifications), WAIT_S)
+            assert 'kind="crash_loop"' in metrics()
+            until("it is recorded", lambda: len(asyncio.run(recorded_alerts(old))) == 2, WAIT_S)
+        old.interrupt()
+        stack.enter_context(dev_cluster(terminal, "exec", "--cells", "2"))
+        until("the cell's end", lambda: "resolved: cell" in str(notifications), WAIT_S)
+        time.sleep(15)
+        assert str(notifications).count("crash loop") == 1, notifications
+        assert "crash_loop" in listed(terminal)
