@@ -42,7 +42,6 @@ from diegod.client.tasks import Tasks
 from diegod.client.users import Users
 from diegod.client.volumes import Volumes
 from diegod.config.contexts import ClusterTarget, TlsFiles, resolve
-from diegod.models.errors import DomainError
 from diegod.models.logs.period import LogPeriod
 from diegod.rpc.methods.cluster import ClusterApi
 from diegod.v1 import cluster_pb2, problem_pb2, record_pb2, stream_pb2
@@ -400,26 +399,13 @@ class Client:
             self.timeout_s,
         )
 
-    async def problems(self) -> problem_pb2.ListProblemsReply:
+    async def problems(self, *, unless_notified: bool = False) -> problem_pb2.ListProblemsReply:
         """Return everything that is wrong now, and whether the cluster is healthy.
 
-        If the leader provides no list, this client computes it.
+        With `unless_notified`, the reply has no list if notifications have a recipient.
         """
-        request = problem_pb2.ListProblemsRequest()
-        try:
-            return await ClusterApi.LIST_PROBLEMS.call(
-                self.connection.cluster, request, self.timeout_s
-            )
-        except DomainError:
-            from diegod.client.problems import compute_problems  # it is slow to import
-
-            return (await compute_problems(self))[0]
-
-    async def unnotified_problems(self) -> Sequence[problem_pb2.ClusterProblem]:
-        """Return the leader's problems, or none if notifications have a recipient."""
-        request = problem_pb2.ListProblemsRequest(unless_notified=True)
-        cluster = self.connection.cluster
-        return (await ClusterApi.LIST_PROBLEMS.call(cluster, request, self.timeout_s)).problems
+        request = problem_pb2.ListProblemsRequest(unless_notified=unless_notified)
+        return await ClusterApi.LIST_PROBLEMS.call(self.connection.cluster, request, self.timeout_s)
 
     async def status(self, *, stale: bool = False) -> cluster_pb2.GetStatusReply:
         """Return a cluster summary: resources, their states, and shortfalls from the desired state.

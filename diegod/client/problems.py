@@ -22,6 +22,14 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
+async def read_problems(client: "Client") -> ListProblemsReply:
+    """Return the leader's list, or compute it. Raises DomainError if no member responds."""
+    try:
+        return await client.problems()
+    except DomainError:
+        return (await compute_problems(client))[0]
+
+
 async def compute_problems(
     client: "Client", starts: ProblemStarts | None = None, *, with_network: bool = True
 ) -> tuple[ListProblemsReply, ProblemStarts]:

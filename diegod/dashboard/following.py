@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from diegod.client.problems import read_problems
 from diegod.dashboard.apps import AppReader, ShownApp
 from diegod.dashboard.board import Board
 from diegod.dashboard.log_excerpts import LogExcerpts
@@ -101,7 +102,7 @@ class ClusterFollower:
         """
         client, board, began_at = self.client, self.board, self.clock.monotonic()
         status, reply, schedules = await asyncio.gather(
-            client.status(), client.problems(), client.schedules.list()
+            client.status(), read_problems(client), client.schedules.list()
         )
         user = await read_user(client)
         # Only an admin can follow the advice on isolation.

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from diegod.client.problems import read_problems
 from diegod.models.errors import DomainError
 from diegod.status.problems.machines import unknown_problem
 from diegod.v1.cluster_pb2 import GetNetworkReply, GetStatusReply
@@ -27,7 +28,7 @@ class ClusterHealth:
 async def read_health(client: "Client") -> ClusterHealth:
     """Raises DomainError if no member responds. Anything else that is unreadable is a problem."""
     health = ClusterHealth(await client.status())
-    health.problems = (await client.problems()).problems
+    health.problems = (await read_problems(client)).problems
     if health.status.cells:
         health.cells = [each.cell for each in await client.cells.list()]
     try:

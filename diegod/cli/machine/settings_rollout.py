@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.session import Session
+from diegod.client.problems import read_problems
 from diegod.config.cluster_keys import MESH, cluster_key
 from diegod.models.network.encryption import AUTO, OFFERED, WIREGUARD, WIREGUARD_BLOCKED
 from diegod.v1.record_pb2 import NetworkNode
@@ -53,7 +54,7 @@ async def offer_mesh_first(session: Session, client: "Client", mesh: str, wait_s
     if not wait_s or is_unchanged or mesh == OFFERED or not has_opposite:
         return
     if mesh == WIREGUARD:  # with "offered", these machines would send plain text
-        found = (x for x in (await client.problems()).problems if x.kind == WIREGUARD_BLOCKED)
+        found = (x for x in (await read_problems(client)).problems if x.kind == WIREGUARD_BLOCKED)
         _require_none("is unchanged", [*map(problem_line, found)])
     session.say(f'{MESH}: set to "offered" first, so that the machines stay connected')
     await client.settings.set(MESH, [OFFERED], cause=_CAUSE)

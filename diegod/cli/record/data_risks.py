@@ -40,7 +40,7 @@ async def _print_risks(session: Session, client: "Client", subjects: Collection[
     with suppress(DomainError):  # the command reports if the cluster does not respond
         found = [
             each
-            for each in await client.unnotified_problems()
+            for each in (await client.problems(unless_notified=True)).problems
             if each.risks_data and not each.is_of_preview
             if not {each.subject, *each.affected}.isdisjoint(subjects)
         ]

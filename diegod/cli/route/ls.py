@@ -8,6 +8,7 @@ from diegod.cli.route.group import app
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.client.problems import read_problems
 from diegod.models.errors import DomainError
 from diegod.models.lifecycle.canaries import canary_percent
 from diegod.models.network.certificate_states import CertificatesByHost
@@ -96,7 +97,7 @@ async def ls(session: Session) -> None:
         rows = [row for lrp in lrps for row in _routes(lrp)]
         rows += _automatic(lrps, ingress, {row.route for row in rows})
         rows = _with_maintenance(rows, await client.domains.list() if rows else [])
-        problems = (await client.problems()).problems if ingress.routers else []
+        problems = (await read_problems(client)).problems if ingress.routers else []
     now = session.clock.wall()
     rows = _with_certificates(rows, lrps, ingress, now)
     print_rows(session, _VIEW, sorted(rows, key=lambda each: each.route))

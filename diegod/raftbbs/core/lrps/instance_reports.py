@@ -224,7 +224,7 @@ def _crashed(
 
 
 def _record_crash(view: View, row: ActualLrp, context: CommandContext) -> None:
-    if view.cluster_format() >= FORMAT_8:
+    if view.cluster_format() >= FORMAT_8:  # For 0.6 only: its members do not record this
         row.total_crashes += 1
         set_stamp(row.crashed_at.add(), context.at_ns)
         del row.crashed_at[:-LOOPING_FROM]
