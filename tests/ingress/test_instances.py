@@ -140,8 +140,9 @@ def test_an_app_that_listens_only_on_localhost_gets_a_hint(site: Site) -> None:
         lambda: "listen on 0.0.0.0" in site.run("lrp", "ps", "local").out,
         within_s=_WAIT_S,
     )
-    for command in (("lrp", "show", "local"), ("explain", "local"), ("status",)):
+    for command in (("lrp", "show", "local"), ("explain", "local")):
         assert "listen on 0.0.0.0" in site.dev.run(*command).out, command
+    until("the problem", lambda: "listen on 0.0.0.0" in site.run("status").out, _WAIT_S)
 
 
 def test_django_passes_a_check_with_allowed_hosts_and_forced_https(site: Site) -> None:

@@ -41,6 +41,7 @@ class ProblemFacts:
     lrps: Sequence[LrpFacts] = ()
     undesired: Sequence[ActualLrp] = ()  # they run only because their domains are stale
     pending_tasks: Sequence[Task] = ()
+    backup_tasks: Sequence[Task] = ()  # the finished tasks that have run restic
     schedules: Sequence[TaskSchedule] = ()  # with their outcomes
     volumes: Sequence[Volume] = ()
     databases: Sequence[Database] = ()

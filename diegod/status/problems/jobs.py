@@ -5,9 +5,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 
 from diegod.models.cluster.alarms import DEPLOYMENT_KIND
+from diegod.models.definitions.volume_locations import RESTIC_ROOTFS
 from diegod.models.lifecycle.apps import app_key
 from diegod.models.timestamps import seconds
-from diegod.status.problems.facts import WARNING, Candidate, ProblemFacts, alert
+from diegod.status.problems.facts import CRITICAL, WARNING, Candidate, ProblemFacts, alert
 from diegod.status.problems.subjects import app_subject
 from diegod.v1.app_pb2 import Release
 from diegod.v1.problem_pb2 import AlertId, ClusterProblem
@@ -23,7 +24,7 @@ _QUEUE_S, _UNPLACEABLE_S = 900.0, 15.0
 def job_problems(facts: ProblemFacts) -> Iterator[Candidate]:
     yield from map(_of_tasks, _waiting(facts.pending_tasks))
     for schedule in facts.schedules:
-        yield from _of_schedule(schedule, is_hung=schedule.name in facts.status.hung_schedules)
+        yield from _of_schedule(schedule, facts)
     deployments = {each.about for _, each in facts.alarms if each.kind == DEPLOYMENT_KIND}
     for each in (x for x in facts.last_releases if x.state == Release.FAILED):
         if f"{app_key(each.domain, each.app)} {each.commit.id[:7]}" not in deployments:
@@ -87,21 +88,32 @@ def _of_tasks(tasks: Sequence[Task]) -> Candidate:
     return Candidate(problem, grace_s, _QUEUE_S, seconds(first.since))
 
 
-def _of_schedule(schedule: TaskSchedule, *, is_hung: bool) -> Iterator[Candidate]:
-    name, last = schedule.name, schedule.last_task_guid
+def _of_schedule(schedule: TaskSchedule, facts: ProblemFacts) -> Iterator[Candidate]:
+    """A volume's backup schedule is critical if the volume's last two backups have failed."""
+    name, last, mounts = schedule.name, schedule.last_task_guid, schedule.task.needs.volumes
+    is_backup = schedule.task.needs.rootfs_provider == RESTIC_ROOTFS and len(mounts) > 0
+    runs = [x for x in facts.backup_tasks if x.needs.volumes[:1] == mounts[:1]] if is_backup else []
+    runs = sorted(runs, key=lambda each: seconds(each.completed_at))[-2:]
+    is_unprotected = bool(runs) and all(each.failed for each in runs)
     has_failed = schedule.last_outcome == TaskSchedule.FAILED
-    if has_failed and not (schedule.HasField("next_retry_at") or schedule.paused):
-        kind, alert_name = SCHEDULE_FAILED, _FAILED_ALERT
-        cause = f"schedule {name} has failed: {schedule.last_failure}"
-    elif is_hung:
-        kind, alert_name = SCHEDULE_HUNG, "DiegodScheduleHung"
+    has_failed &= not schedule.HasField("next_retry_at")
+    if (has_failed or is_unprotected) and not schedule.paused:
+        kind, alert_name, since = SCHEDULE_FAILED, _FAILED_ALERT, seconds(schedule.last_slot)
+        why = runs[-1].failure_reason if is_unprotected else schedule.last_failure
+        cause = f"schedule {name} has failed: {why}"
+    elif name in facts.status.hung_schedules:
+        kind, alert_name, since = SCHEDULE_HUNG, "DiegodScheduleHung", 0.0
         cause = f"schedule {name} skips its runs, because task {last} does not finish"
     else:
         return
     command = "task", "schedule", "show", name
     problem = _warning(kind, f"schedule/{name}", schedule.domain, cause, *command)
     problem.alerts.extend(alert(alert_name, name))
-    yield Candidate(problem, since=0.0 if is_hung else seconds(schedule.last_slot))
+    if is_backup:
+        problem.affected.append(f"volume/{mounts[0].volume}")
+        problem.risks_data = True
+        problem.severity = CRITICAL if is_unprotected or kind == SCHEDULE_HUNG else WARNING
+    yield Candidate(problem, since=since)
 
 
 def _of_release(release: Release) -> Candidate:

@@ -79,6 +79,13 @@ def test_the_data_of_a_lost_cell_is_restored(terminal: Terminal) -> None:
         dev.run("volume", "restore", "data", *REPOSITORY, *chosen).succeeded()
         assert rows(dev) == "precious\n"
 
+        dev.run("task", "schedule", "resume", "backup-data").succeeded()
+        for password, statuses in (b"wrong", [0, 1]), (b"pw", [0]):
+            dev.run("secret", "set", "offsite", "RESTIC_PASSWORD=-", given=password).succeeded()
+            for status in statuses:
+                dev.run("task", "dispatch", "backup-data", "--wait")
+                assert dev.run("status", "--check").status == status
+
         dev.run("volume", "create", "data-1", "--size", "10").succeeded()
         assert "--from data" in dev.run("volume", "restore", "data-1", *REPOSITORY, *chosen).err
         assert dev.run("volume", "backup", "data", *REPOSITORY, "--only=../etc").status == 2

@@ -6,6 +6,7 @@ from itertools import islice
 
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.cluster.outages import to_messages
+from diegod.models.definitions.volume_locations import RESTIC_ROOTFS
 from diegod.models.lifecycle.instance_counts import InstanceCondition
 from diegod.models.lifecycle.instance_health import state_name
 from diegod.models.network.collisions import Collisions
@@ -64,6 +65,7 @@ class WorkloadRows:
     lrps: list[DesiredLrp] = field(default_factory=list)
     undesired: list[ActualLrp] = field(default_factory=list)
     pending_tasks: list[Task] = field(default_factory=list)
+    backup_tasks: list[Task] = field(default_factory=list)
     schedules: list[TaskSchedule] = field(default_factory=list)
 
 
@@ -123,6 +125,8 @@ async def _count_tasks(state: StateView, reply: GetStatusReply, rows: WorkloadRo
         reply.tasks[Task.State.Name(task.state)] += 1
         if task.state == Task.PENDING:
             rows.pending_tasks.append(task)
+        elif task.state == Task.COMPLETED and task.needs.rootfs_provider == RESTIC_ROOTFS:
+            rows.backup_tasks.append(task)
         if task.state == Task.COMPLETED and (oldest is None or _ended(task) < _ended(oldest)):
             oldest = task
     full = {x.domain for x in rows.pending_tasks if x.placement_obstacle == OVER_QUOTA}

@@ -100,6 +100,7 @@ class ProblemService:
         facts.status.bbs.CopyFrom(bbs)
         facts.network, facts.ingress, facts.undesired = network, ingress, rows.undesired
         facts.pending_tasks, facts.schedules = rows.pending_tasks, rows.schedules
+        facts.backup_tasks = rows.backup_tasks
         reported = ((each.member_id, alarm) for each in answers for alarm in each.known_alarms)
         facts.alarms = [*reported, *(("", each) for each in derived)]
         facts.silent_members = {x.member_id for x in bbs.members} - {x.member_id for x in answers}

@@ -2,8 +2,10 @@
 
 import pytest
 
+from diegod.models.definitions.volume_locations import RESTIC_ROOTFS
 from diegod.models.lifecycle.crash_loops import RECOVERED_AFTER_S, is_looping
 from diegod.status.problems import PROBLEMS_MAX, find_problems
+from diegod.status.problems.facts import CRITICAL, WARNING
 from diegod.status.problems.workloads import FAULT_GRACE_S, START_GRACE_S, is_untroubled
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.git_pb2 import GitConnection
@@ -178,6 +180,29 @@ def test_a_queue_of_tasks_is_a_warning_only_after_a_quarter_of_an_hour():
     facts.pending_tasks += [Task(task_guid="behind"), Task(needs={"placement_tags": ["other"]})]
     [problem] = find_problems(facts, NOW + 900)[0].problems
     assert (problem.subject, problem.count) == ("task/t", 2)
+
+
+@pytest.mark.parametrize(
+    ("results", "outcome", "severities"),
+    [
+        ("++", "SUCCEEDED", []),
+        ("+-", "FAILED", [WARNING]),
+        ("+--", "FAILED", [CRITICAL]),
+        ("+--", "UNFINISHED", [CRITICAL]),
+        ("--+", "FAILED", [WARNING]),  # the last one is a manual backup
+    ],
+)
+def test_a_backup_schedule_is_critical_after_two_failures(results, outcome, severities):
+    facts, needs = healthy(), {"rootfs_provider": RESTIC_ROOTFS, "volumes": [{"volume": "uploads"}]}
+    facts.schedules = [TaskSchedule(name="backup", task={"needs": needs}, last_outcome=outcome)]
+    facts.backup_tasks = [
+        Task(needs=needs, failed=each == "-", completed_at=ago(9 - n))
+        for n, each in enumerate(results)
+    ]
+    facts.backup_tasks.append(Task(needs={"volumes": [{"volume": "other"}]}, completed_at=ago(0)))
+    found = lasting(facts).problems
+    assert [each.severity for each in found] == severities
+    assert all(each.risks_data and "app/shop/store" in each.affected for each in found)
 
 
 def test_a_user_of_another_domain_sees_only_the_platform():
