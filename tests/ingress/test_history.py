@@ -167,7 +167,7 @@ async def test_after_a_restart_the_dashboard_explains_a_bad_release(tmp_path_fac
 
 async def check_dashboard(dev, directory, began_at):
     serving = dev.terminal.start("dashboard", "--print-url")
-    began = f"since {datetime.fromtimestamp(began_at, UTC):%Y-%m-%d %H:%M} UTC"
+    began = f"since {datetime.fromtimestamp(began_at, UTC).astimezone():%Y-%m-%d %H:%M},"
     try:
         async with chromium(directory / "profile") as tab:
             await tab.resize(1280, 900)

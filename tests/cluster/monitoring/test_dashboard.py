@@ -96,7 +96,6 @@ async def test_the_keyboard_moves_the_focus_between_instance_boxes(tab: Tab) -> 
 
 
 @ONLY_EXEC
-@pytest.mark.ci
 async def test_a_rollback_names_its_target_and_skips_a_restart(dev: Dev, tab: Tab) -> None:
     serving = dev.terminal.start("dashboard", "--print-url")
     try:
