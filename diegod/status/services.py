@@ -40,11 +40,16 @@ def service_state(lrp: DesiredLrp, instances: Collection[ActualLrp]) -> ServiceS
 
 
 def why_unreachable(lrp: DesiredLrp, instances: Collection[ActualLrp]) -> str:
-    """Describe a serving instance that listens on none of its ports, or not on a routed one."""
+    """Describe a serving instance that listens on none of its ports, or not on a routed one.
+
+    A worker often shares the image of a server, so it need not listen on the image's ports.
+    """
+    has_own_ports = not lrp.ports or not all(each.inferred for each in lrp.ports)
     routed = {each.port for each in lrp.routes.http} | {each.port for each in lrp.routes.tcp}
     for row in instances:
         ports = row.listening
-        is_closed = not ports.open_ports or routed & {*ports.closed_ports, *ports.loopback_ports}
+        is_silent = has_own_ports and not ports.open_ports
+        is_closed = is_silent or routed & {*ports.closed_ports, *ports.loopback_ports}
         if row.routable and is_closed and (problem := listening_problem(ports)):
             return problem
     return ""

@@ -50,6 +50,7 @@ def test_a_crash_loop_is_judged_by_its_rate(row, expected):
         ([], {"removing": True}),
         ([instance(state="CRASHED", finished=True)], {}),
         ([instance(crash_count=1, **crashes(40))], {}),
+        ([instance(listening={"closed_ports": [80]})], {"ports": [{"inferred": True}]}),
         ([instance(routable=False), instance(index=1)], {"update": {"allow_standbys": True}}),
     ],
 )
