@@ -106,18 +106,20 @@ def test_a_cell_that_runs_a_router_needs_no_router_certificate(tmp_path: Path) -
         processes.end()
 
 
-def test_a_rollback_to_a_deleted_secret_closes_the_route(site: Site) -> None:
+def test_a_rollback_needs_a_usable_secret_for_its_route(site: Site) -> None:
     site.run("secret", "set", "former", "ann=-", given=PASSWORD.encode())
     host = site.start("former", "express", "--basic-auth", "former")
     site.run("lrp", "update", "former", "--env", "VERSION=2")
     site.run("route", "set", host, "--unset", "basic-auth")
     site.run("secret", "rm", "former")
     until("the route is open", lambda: site.request(host).status == 200)
+    assert 'secret "former" not found' in site.dev.run("lrp", "rollback", "former").err
+    site.run("secret", "set", "former", "ann=-", given=b"$apr1$salt$hash")
+    assert "cannot be used" in site.dev.run("lrp", "rollback", "former").err
+    site.run("secret", "set", "former", "ann=-", given=PASSWORD.encode())
     site.run("lrp", "rollback", "former")
-    until("the route is closed", lambda: b"Signing in" in site.request(host, tls=True).body)
-    assert site.request(host, tls=True, headers=login("ann")).status == 503
-    until("status reports it", lambda: 'secret "former"' in site.run("status").out)
-    assert site.router.is_ready()  # one route must not take the router out of a load balancer
+    until("the route is protected", lambda: site.request(host, tls=True).status == 401)
+    assert site.request(host, tls=True, headers=login("ann")).status == 200
     site.run("secret", "set", "former", "ann=-", given=PASSWORD.encode())
     until(
         "the route works", lambda: site.request(host, tls=True, headers=login("ann")).status == 200
