@@ -124,7 +124,7 @@ def _of_crashes(facts: LrpFacts, now: float) -> Candidate | None:
     lrp, looping = facts.lrp, [each for each in facts.rows if is_looping(each, now)]
     if not looping:
         return None
-    text = f"is in a crash loop ({sum(map(crashes_of, looping))} crashes)"
+    text = f"is in a crash loop: {sum(map(crashes_of, looping))} crashes"
     problem = _problem(lrp, CRASH_LOOP, text, looping)
     problem.alerts.extend(alert("DiegodCrashLoop", lrp.process_guid))
     others = (x for x in facts.rows if not is_looping(x, now) and _serves(x, lrp))

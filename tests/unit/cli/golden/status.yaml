@@ -121,7 +121,7 @@ problems:
   subject: lrp/web
   domain: default
   since: "2026-11-22T11:59:55Z"
-  what: "LRP web is in a crash loop (4 crashes): exit 1"
+  what: "LRP web is in a crash loop: 4 crashes: exit 1"
   fix: "find the cause"
   command: "diegod explain web"
   node_id: ""

@@ -119,8 +119,8 @@ def test_the_output_of_a_crash_is_only_in_the_long_cause():
     row = instance(state="CRASHED", crash_count=3, crash_summary="exit 3")
     row.crash_reason = "exit 3; last output: refused"
     [problem] = lasting(with_instances(healthy(), row)).problems
-    assert problem.cause == "LRP web is in a crash loop (3 crashes): exit 3; last output: refused"
-    assert problem.short_cause == "LRP web is in a crash loop (3 crashes): exit 3"
+    assert problem.cause == "LRP web is in a crash loop: 3 crashes: exit 3; last output: refused"
+    assert problem.short_cause == "LRP web is in a crash loop: 3 crashes: exit 3"
 
 
 def test_a_database_may_be_stopped_with_its_apps_or_during_an_operation():

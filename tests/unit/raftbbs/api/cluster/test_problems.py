@@ -77,7 +77,7 @@ async def test_a_crash_loop_whose_count_is_reset_is_shown_only_to_its_domain(tmp
         assert (row.crash_count, row.total_crashes, len(row.crashed_at)) == (1, 4, 3)
         problem = (await ask(SHOP)).problems[0]
         assert (problem.kind, problem.subject, problem.domain) == ("crash_loop", "lrp/web", "shop")
-        assert problem.cause.endswith("(4 crashes): exited with status 1; last output: hunter2")
+        assert problem.cause.endswith("4 crashes: exited with status 1; last output: hunter2")
         assert "hunter2" not in str(await ask(READER))
         other = await ask(BLOG)
         assert (other.is_healthy, "web" in str(other)) == (True, False)
