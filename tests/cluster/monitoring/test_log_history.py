@@ -109,7 +109,7 @@ async def test_all_readers_return_the_same_lines(dev, user, monkeypatch):
     async with Client.from_context() as client, a_site(client.connection.cluster) as site:
         await site.admitted()
         for page in ("lrp/talk", f"project/{DOMAIN}"):
-            (event,) = await site.events(f"/logs/{page}?since=1&until={time.time()}", 1)
+            (event,) = await site.messages(f"/logs/{page}?since=1&until={time.time()}", 1)
             assert (sorted(line[2] for line in event["lines"]), event["notes"]) == (
                 printed(dev),
                 [],
