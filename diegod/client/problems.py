@@ -10,11 +10,12 @@ from collections.abc import Awaitable
 from typing import TYPE_CHECKING, TypeVar
 
 from diegod.models.errors import DomainError
-from diegod.models.timestamps import seconds
 from diegod.status.problems import LrpFacts, ProblemFacts, ProblemStarts, find_problems
+from diegod.status.problems.facts import cluster_time
 from diegod.v1.git_pb2 import GitReply
 from diegod.v1.problem_pb2 import AlertId, ListProblemsReply
 from diegod.v1.record_pb2 import ActualLrp, Task
+from diegod.world import SystemClock
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -44,7 +45,7 @@ async def compute_problems(
         await _read_records(client, facts)
         if with_network:
             facts.network = await _read(facts, "the network", client.network(), facts.network)
-    reply, starts = find_problems(facts, seconds(status.bbs.replicated_time), starts)
+    reply, starts = find_problems(facts, cluster_time(status.bbs, SystemClock().wall()), starts)
     reply.unknown.append(AlertId())
     return reply, starts
 

@@ -160,8 +160,9 @@ class MemberServices:
         ingress = IngressService(MemberHandle(member), clock, old_nodes=old_nodes)
         network = NetworkStatusService(MemberHandle(member), clock.monotonic, dialer)
         cluster = ClusterService(MemberHandle(member), connected, dialer, self._instances)
+        handle = MemberHandle(member)
         problems = ProblemService(
-            MemberHandle(member), dialer, self._instances, cluster, network.get, ingress.get
+            handle, dialer, self._instances, cluster, network.get, ingress.get, clock.wall
         )
         return {
             **handlers(

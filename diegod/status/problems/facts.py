@@ -4,8 +4,9 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from diegod.models.timestamps import seconds
 from diegod.v1.app_pb2 import Release
-from diegod.v1.cluster_pb2 import Alarm, GetNetworkReply, GetStatusReply
+from diegod.v1.cluster_pb2 import Alarm, GetBbsStatusReply, GetNetworkReply, GetStatusReply
 from diegod.v1.database_pb2 import Database
 from diegod.v1.git_pb2 import GitConnection
 from diegod.v1.ingress_pb2 import GetIngressReply
@@ -61,6 +62,11 @@ class Candidate(NamedTuple):
 
 #: When the problems started, by their kinds, subjects and `about`.
 ProblemStarts = Mapping[tuple[str, str, str], float]
+
+
+def cluster_time(bbs: GetBbsStatusReply, wall: float) -> float:
+    """`replicated_time` is that of the last write, so it does not advance in an idle cluster."""
+    return max(seconds(bbs.replicated_time), wall - bbs.clock_offset_s)
 
 
 def alert(name: str, about: str) -> list[AlertId]:

@@ -5,7 +5,6 @@ from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass, field
 
-from diegod.models.timestamps import seconds
 from diegod.raftbbs.api.auth.own_hostnames import hide_ingress
 from diegod.raftbbs.api.cluster.overview import WorkloadRows, overview
 from diegod.raftbbs.api.cluster.service import ClusterService
@@ -23,6 +22,7 @@ from diegod.specs.databases.credentials import binding_of
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION
 from diegod.status.database_notes import database_notes
 from diegod.status.problems import LrpFacts, ProblemFacts, ProblemStarts, find_problems
+from diegod.status.problems.facts import cluster_time
 from diegod.v1.cluster_pb2 import GetBbsStatusRequest, GetNetworkReply, GetNetworkRequest
 from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -43,6 +43,7 @@ class ProblemService:
     cluster: ClusterService
     get_network: Callable[[GetNetworkRequest, Principal], Awaitable[GetNetworkReply]]
     get_ingress: Callable[[GetIngressRequest, Principal], Awaitable[GetIngressReply]]
+    wall: Callable[[], float]
     _term: int = 0
     _starts: ProblemStarts = field(default_factory=dict)
     _has_recipients: bool = False
@@ -67,7 +68,7 @@ class ProblemService:
             user = state.user(caller.id) if caller.role is Role.USER else None
             if domains := (user or User()).domains:
                 hide_ingress(facts.ingress, domains, state)
-        now = seconds(facts.status.bbs.replicated_time)
+        now = cluster_time(facts.status.bbs, self.wall())
         # A large outage takes a second to list, and the event loop sends the Raft heartbeats.
         reply, starts = await asyncio.to_thread(find_problems, facts, now, self._starts, domains)
         self._starts = self._starts if domains else starts
@@ -84,7 +85,7 @@ class ProblemService:
             asyncio.gather(*map(self.cluster.ask_member, self.cluster.other_addresses())),
         )
         answers = [bbs, *filter(None, others)]
-        rows, now = WorkloadRows(), seconds(bbs.replicated_time)
+        rows, now = WorkloadRows(), cluster_time(bbs, self.wall())
         async with self.handle.snapshot() as state:
             facts = ProblemFacts(await overview(state, self.index, rows))
             facts.cells, facts.volumes = [*state.scan(Cell)], [*state.scan(Volume)]

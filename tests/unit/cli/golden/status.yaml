@@ -135,7 +135,7 @@ warnings:
   subject: cluster
   domain: ""
   since:
-  what: "3 of 4 cells were lost at once (cell-2, cell-3, cell-4): nothing is stopped or replaced for 201 s"
+  what: "3 of 4 cells were lost at once (cell-2, cell-3, cell-4): nothing is stopped or replaced for 200 s"
   fix: "start their machines, or accept the loss if it is permanent"
   command: "diegod status --accept-loss"
   node_id: ""

@@ -41,7 +41,7 @@ def test_status_shows_deferred_actions_and_the_remaining_delay(
 ) -> None:
     text = run("status").text
     assert "3 of 4 cells were lost at once (cell-2, cell-3, cell-4)" in text
-    assert "nothing is stopped or replaced for 201 s" in text
+    assert "nothing is stopped or replaced for 200 s" in text
     assert "diegod status --accept-loss" in text
     [missing] = [line for line in text.splitlines() if "is missing" in line]
     assert missing.split()[:4] == ["problem", "(1h)", "cell", "cell-2"]

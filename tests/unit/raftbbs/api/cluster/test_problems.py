@@ -13,6 +13,7 @@ from diegod.raftbbs.api.cluster.service import ClusterService
 from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.security.identity import Principal, Role
 from diegod.status.problems import find_problems
+from diegod.status.problems.workloads import START_GRACE_S
 from diegod.v1.problem_pb2 import ListProblemsRequest
 from diegod.v1.user_pb2 import User
 from diegod.world import SystemClock
@@ -22,11 +23,11 @@ from tests.unit.raftbbs.bbs import ANN, BRAIN, C1, CLUSTER, an_lrp
 READER = Principal(CLUSTER, Role.USER, "reader")
 
 
-def list_problems(bbs):
+def list_problems(bbs, wall=time.time):
     handle, cluster = bbs.handle, ClusterService(bbs.handle, lambda _: True)
     network = NetworkStatusService(handle, time.monotonic)
     ingress = IngressService(handle, SystemClock())
-    service = ProblemService(handle, None, InstanceIndex(), cluster, network.get, ingress.get)
+    service = ProblemService(handle, None, InstanceIndex(), cluster, network.get, ingress.get, wall)
     [handler] = Permissions(handle).guarded(service.handlers()).values()
     return lambda caller, **fields: handler(ListProblemsRequest(**fields), caller)
 
@@ -105,3 +106,13 @@ async def test_the_leader_reads_only_one_of_the_instances_that_wait(tmp_path, mo
         assert (await problems_of(teams.bbs)).is_healthy
     [web] = seen[0][0].lrps
     assert (len(web.rows), web.omitted, web.waiting) == (1, 0, 4)
+
+
+async def test_a_grace_period_ends_in_a_cluster_without_writes(tmp_path):
+    async with two_teams(tmp_path / "m1") as teams:
+        await teams.bbs.with_brain()
+        await teams.lrp(SHOP, an_lrp(domain="shop"))
+        ask = list_problems(teams.bbs, lambda: time.time() + teams.later_s)
+        assert (await ask(ANN)).is_healthy
+        teams.later_s = START_GRACE_S + 1
+        assert [each.kind for each in (await ask(ANN)).problems] == ["workload_down"]
