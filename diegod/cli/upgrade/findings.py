@@ -17,6 +17,7 @@ from diegod.models.databases.operations import OPERATIONS_FORMAT
 from diegod.models.databases.servers import is_server
 from diegod.models.errors import Problem
 from diegod.models.network.workload_names import name_of
+from diegod.models.quantities import amount
 from diegod.plugins.registry import PluginEntry, PluginState
 from diegod.v1.cluster_pb2 import Alarm, BbsMember, GetBbsStatusReply, GetVersionReply
 from diegod.v1.ingress_pb2 import GetIngressReply
@@ -105,6 +106,12 @@ def of_cluster(status: GetBbsStatusReply, own: Own) -> Iterator[UpgradeFinding]:
         )
         saved = "each member first saves its store on its own disk, and retains that for a week"
         yield UpgradeFinding("format", NOTE, finding, saved)
+        if 0 < status.free_disk_bytes < status.store_bytes:
+            finding = (
+                f"{status.member_id} has {amount(status.free_disk_bytes)} of free disk space, and "
+                f"needs up to {amount(status.store_bytes)} to save its store"
+            )
+            yield UpgradeFinding("disk", REFUSES, finding, "free disk space there first")
     else:
         yield UpgradeFinding("format", OK, what)
     for alarm in status.alarms:

@@ -38,6 +38,13 @@ def test_only_this_format_and_the_previous_one_can_be_upgraded() -> None:
         assert states([*findings.of_cluster(status, OWN)]) == {"format": state}
 
 
+def test_a_member_needs_the_space_to_save_its_store() -> None:
+    status = GetBbsStatusReply(cluster_format=7, store_bytes=900, free_disk_bytes=800)
+    assert states([*findings.of_cluster(status, OWN)]) == {"format": NOTE, "disk": REFUSES}
+    status.free_disk_bytes = 900
+    assert states([*findings.of_cluster(status, OWN)]) == {"format": NOTE}
+
+
 def test_the_upgrade_order_is_followers_then_leader_then_cells() -> None:
     members = [member("a"), member("b"), member("c", version="0.7.0")]
     found = [*findings.order(members, "a", ["a", "b", "c", "x"], OWN)]
