@@ -26,6 +26,7 @@ function appForm(databases, onValid) {
     database: field({ name: "database", label: "Database", kind: "choice", is_optional: true }),
   };
   let chosen = saved.database ?? "";
+  let requested = ""; // the database of the last command, which a later one can replace but not withdraw
   const values = () => ({ ...Object.fromEntries(Object.entries(fields).map(([name, each]) => [name, each.read()])), database: chosen });
   const problems = Object.fromEntries(Object.entries(fields).map(([name, each]) => [name, each.element.appendChild(make("p", { class: "hint state failed", role: "alert" }))]));
 
@@ -49,12 +50,15 @@ function appForm(databases, onValid) {
     const { command: line, error = lookupError, problems: invalid } = await read(post("new-app", { ...given, is_connected: Boolean(existing?.git) }));
     const isTaken = existing?.release && !isReload;
     const obstacle = error ?? (isTaken && `The domain ${given.domain} already has this app. Choose another name.`);
-    const found = invalid ?? (obstacle ? { name: obstacle } : {});
+    const retained = existing?.git && !given.database && (requested || existing.databases[0]);
+    const binding = retained ? { database: `The app already has the database ${retained}. Select it, and unbind it later in the app's settings.` } : {};
+    const found = invalid ?? (obstacle ? { name: obstacle } : binding);
     for (const [name, each] of Object.entries(fields)) {
       say(problems[name], found[name] ? `${invalid ? `${each.input.labels[0].textContent}: ` : ""}${found[name]}` : "");
       set(each.input, "aria-invalid", name in found && "true");
     }
     if (Object.keys(found).length) return form.querySelector("[aria-invalid]").focus();
+    requested = given.database;
     history.replaceState(given, "");
     onValid(given, line, isReload);
   }
