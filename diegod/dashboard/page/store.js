@@ -2,6 +2,7 @@
 import { setClock } from "./quantities.js";
 import { events } from "./server.js";
 
+const HIDDEN_REDRAW_MS = 1000;
 const kinds = ["cell", "instance", "lrp", "task", "schedule", "cluster", "load"];
 const cards = Object.fromEntries(kinds.map((kind) => [kind, new Map()]));
 const changed = new Set();
@@ -73,13 +74,18 @@ function forgetAll() {
   }
 }
 
+// A hidden tab gets no frames, but its title must still count the problems.
 export function redraw() {
   if (isDrawing) return;
   isDrawing = true;
-  requestAnimationFrame(() => {
+  const [frame, timer] = [requestAnimationFrame(drawNow), setTimeout(drawNow, HIDDEN_REDRAW_MS)];
+
+  function drawNow() {
+    cancelAnimationFrame(frame);
+    clearTimeout(timer);
     isDrawing = false;
     const names = new Set(changed);
     changed.clear();
     draw(names);
-  });
+  }
 }

@@ -167,7 +167,8 @@ async def test_the_logs_of_a_period_are_searchable_and_show_all_notices(
     await tab.click("Build")
     await tab.value("part.showPeriod({ since: 150, until: 350.5 })")
     await tab.shows("main", "first", "2 lines in this period", MARKUP, "has been deleted")
-    request = site.cluster.asked("LogService/Read")[-1]  # the cell applies the period
+    # The cell applies the period. The request of the tab "Build" can arrive later.
+    request = next(each for each in site.cluster.asked("LogService/Read") if each.HasField("until"))
     assert (request.since.ToMilliseconds(), request.until.ToMilliseconds()) == (150_000, 350_500)
     await tab.type("input[type=search]", "E")
     await tab.enter()
@@ -275,6 +276,9 @@ async def test_alarms_about_the_same_thing_are_all_listed(tab: Tab, site: Site) 
     alarms = [problem_row(ClusterProblem(subject="cluster", cause=x), {}, None) for x in "ab"]
     site.board.set_cluster({"leader": "bbs-1", "alarms": alarms})
     await tab.until("document.querySelectorAll('#alarms li').length == 2")
+    await tab.value("window.requestAnimationFrame = () => 0")  # as in a hidden tab
+    site.board.set_cluster({"leader": "bbs-1", "alarms": alarms[:1]})
+    await tab.until("document.title.startsWith('(1)')")
 
 
 async def test_a_problem_has_the_time_zone_of_the_browser(tab: Tab, site: Site) -> None:
