@@ -163,3 +163,21 @@ def test_an_upgrade_from_0_6_neither_repeats_nor_ends_a_notification(tmp_path_fa
         time.sleep(15)
         assert str(notifications).count("crash loop") == 1, notifications
         assert "crash_loop" in listed(terminal)
+
+
+def test_an_idle_cluster_reports_an_outage_also_under_a_new_leader(tmp_path_factory):
+    terminal = new_terminal(tmp_path_factory.mktemp("idle") / "home")
+    with dev_cluster(terminal, "exec", "--members", "3", "--cells", "1") as dev:
+        dev.run("lrp", "run", "big", "-m", "9000g", "--detach", "--", "sleep", "600").succeeded()
+        before = until("the outage", lambda: listed(dev).get("workload_down"), 40)
+        assert "memory" in before["what"]
+        leader = dev.run("status", "-o", "json").succeeded().record["bbs"]["leader_id"]
+        dev.run("dev", "kill", leader).succeeded()
+        for _ in range(10):
+            assert dev.run("status", "--check").status != 0
+        found = listed(dev)
+        assert found["workload_down"]["since"] == before["since"]
+        assert found["member_disconnected"]["subject"] == f"bbs/{leader}"
+        dev.run("dev", "start", leader).succeeded()
+        dev.run("lrp", "stop", "big").succeeded()
+        until("no problems", lambda: not listed(dev), WAIT_S)
