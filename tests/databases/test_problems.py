@@ -11,6 +11,7 @@ from tests.cluster.browser import chromium
 from tests.cluster.monitoring.test_problems import listed
 from tests.cluster.terminal import ended
 from tests.cluster.waiting import until
+from tests.databases.recovery import offsite_backups
 from tests.databases.test_alarms import on_small_disk
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.timeout(1800)]
@@ -44,9 +45,9 @@ def watched(dev):
     assert len(polls) > 10
 
 
-def test_a_normal_day_reports_no_problem(db):
+def test_a_normal_day_reports_no_problem(db, tmp_path):
     cluster = db.cluster
-    with watched(cluster.dev) as seen:
+    with offsite_backups(cluster, tmp_path), watched(cluster.dev) as seen:
         db.run("create", "orders", "-m", "256")
         db.run("create", "jobs", "--engine", "valkey", "-m", "64")
         cluster.write("store", FILES)

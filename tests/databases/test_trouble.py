@@ -380,4 +380,7 @@ class TestMariadb:
             (data / "ballast").unlink()
             await_state(db, "running")
             self.sql(db, write)
-            await_health(db)
+            await_gone(db, "disk")
+            status = db.cluster.run("status", "-o", "json").record
+            # A crash loop ends only after five minutes without a crash.
+            assert {each["kind"] for each in status["problems"]} <= {"crash_loop"}
