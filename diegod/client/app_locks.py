@@ -52,8 +52,8 @@ class HeldAppLock:
         """Add a PENDING release, and return it with its number. An earlier PENDING one fails.
 
         Only `image`, `config`, `description`, `builder`, `rollback_of`, `source_ids`, `commit`,
-        `rollout_check` and `database_moments` are read. `AddReleaseRequest` describes
-        `replace_settings`.
+        `rollout_check`, `database_moments` and `runs_release_command` are read.
+        `AddReleaseRequest` describes `replace_settings`.
         """
         request = app_pb2.AddReleaseRequest(
             release=release, token=self.token, cause=self._cause, replace_settings=replace_settings

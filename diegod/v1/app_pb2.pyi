@@ -65,6 +65,7 @@ class Release(_message.Message):
     CHANGED_IN_PLACE_FIELD_NUMBER: _builtins.int
     COMMIT_FIELD_NUMBER: _builtins.int
     DATABASE_MOMENTS_FIELD_NUMBER: _builtins.int
+    RUNS_RELEASE_COMMAND_FIELD_NUMBER: _builtins.int
     app: _builtins.str
     domain: _builtins.str
     number: _builtins.int
@@ -83,6 +84,8 @@ class Release(_message.Message):
     """Who added it: role/ID"""
     request_id: _builtins.str
     """The request that added it"""
+    runs_release_command: _builtins.bool
+    """Its deployment runs `config.release_command`, unlike a rollback or --no-release-command"""
     @_builtins.property
     def config(self) -> Global___AppConfig: ...
     @_builtins.property
@@ -128,10 +131,11 @@ class Release(_message.Message):
         changed_in_place: _abc.Iterable[_record_pb2.DesiredLrp] | None = ...,
         commit: Global___GitCommit | None = ...,
         database_moments: _abc.Iterable[Global___DatabaseMoment] | None = ...,
+        runs_release_command: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["commit", b"commit", "config", b"config", "created_at", b"created_at", "rollout_check", b"rollout_check"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "builder", b"builder", "by", b"by", "changed_in_place", b"changed_in_place", "commit", b"commit", "config", b"config", "created_at", b"created_at", "database_moments", b"database_moments", "description", b"description", "domain", b"domain", "failure_reason", b"failure_reason", "image", b"image", "number", b"number", "request_id", b"request_id", "rollback_of", b"rollback_of", "rollout_check", b"rollout_check", "source_ids", b"source_ids", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "builder", b"builder", "by", b"by", "changed_in_place", b"changed_in_place", "commit", b"commit", "config", b"config", "created_at", b"created_at", "database_moments", b"database_moments", "description", b"description", "domain", b"domain", "failure_reason", b"failure_reason", "image", b"image", "number", b"number", "request_id", b"request_id", "rollback_of", b"rollback_of", "rollout_check", b"rollout_check", "runs_release_command", b"runs_release_command", "source_ids", b"source_ids", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -32,9 +32,9 @@ async def rollback(
     """Restore an earlier release, without a build.
 
     Its image, variables and process types are rolled out as a new release. The release command
-    does not run, and migrations are not undone: it prints the `db restore` command for that. The
-    app retains its host names, route options, database bindings, volumes, schedules and numbers of
-    instances.
+    does not run, and migrations are not undone: it names the release commands that have run since,
+    and how to restore the data. The app retains its host names, route options, database bindings,
+    volumes, schedules and numbers of instances.
 
     Examples:
         # Undo the last push or change of variables

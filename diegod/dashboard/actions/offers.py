@@ -9,8 +9,8 @@ from diegod.deploy.lrp_control import rollback_changes
 from diegod.models.lifecycle.rollback_targets import default_target
 from diegod.specs.apps.procfile import WEB
 from diegod.specs.apps.rollback import (
-    restore_commands,
-    restore_hint,
+    migration_notes,
+    releases_since,
     restored_config,
     rollback_effects,
 )
@@ -37,8 +37,7 @@ def rollbacks(shown: ShownApp, default_hostname: str) -> list[ActionRequest]:
     for each in (x for x in shown.releases if x.state == Release.SUPERSEDED):
         restored = restored_config(each, current.config, served, default_hostname)
         effects = [*rollback_effects(each.config, current.config, restored)]
-        undone = (x for x in shown.releases if x.number > each.number)
-        effects += map(restore_hint, restore_commands(undone, restored))
+        effects += migration_notes(releases_since(each, shown.releases), restored)
         values = {"release": str(each.number), "current": str(current.number)}
         offers.append(ActionRequest("app/rollback", each.app, each.domain, values, effects=effects))
     return offers

@@ -24,8 +24,10 @@ from diegod.specs.apps.bindings import add_framework_variables
 from diegod.specs.apps.config import changed_variables, merge_environment, unset_variables
 from diegod.specs.apps.copy_values import record_own_variables
 from diegod.specs.apps.rollback import (
+    migration_notes,
+    release_commands,
+    releases_since,
     restore_commands,
-    restore_hint,
     restored_config,
     rollback_effects,
     route_names,
@@ -58,6 +60,7 @@ async def roll_back(
             locked.step(
                 f"Returning to release {current.number}. To go back further, run this again"
             )
+            _note_migrations(locked, [undone], current.config)
             await wait_for_lrps(locked, list((await locked.lrps()).values()))
             return await _finish_rollback(locked, [undone])
         target = _target(locked, releases, number)
@@ -65,17 +68,24 @@ async def roll_back(
         deployment = await _rollback(locked, target, current.config)
         for line in rollback_effects(target.config, current.config, deployment.release.config):
             locked.detail(line)
+        later = releases_since(target, releases)
+        _note_migrations(locked, later, deployment.release.config)
         await follow_moves(locked, deployment.release.config, creates_roles=False)
         await deployment.deploy(with_release_command=False, allow_5xx=True)
-        return await _finish_rollback(locked, [x for x in releases if x.number > target.number])
+        return await _finish_rollback(locked, later)
+
+
+def _note_migrations(locked: LockedApp, undone: Sequence[Release], config: AppConfig) -> None:
+    """The notes precede the rollout, which fails if the earlier code cannot use the data."""
+    for line in migration_notes(undone, config, locked.caller.shown_command):
+        locked.detail(line)
 
 
 async def _finish_rollback(locked: LockedApp, undone: Sequence[Release]) -> DeployedApp:
     deployed = await finish_deployment(locked)
     commands = restore_commands(undone, locked.require_release().config)
-    for each in commands:
-        locked.detail(restore_hint(each))
-    return replace(deployed, restore_commands=(*commands,))
+    ran = release_commands(undone)
+    return replace(deployed, restore_commands=(*commands,), release_commands=(*ran,))
 
 
 async def _rollback(locked: LockedApp, target: Release, current: AppConfig) -> Deployment:

@@ -26,7 +26,7 @@ from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.definitions import has_own_image, lrp_definitions, release_task
 from diegod.specs.apps.live_release import runs_release
 from diegod.specs.apps.process_checks import has_default_checks, start_page_request
-from diegod.specs.apps.rollback import restore_commands, restore_hint
+from diegod.specs.apps.rollback import migration_notes, restore_commands, restore_hint
 from diegod.status.workload_texts import failure_text
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -79,12 +79,20 @@ class Deployment:
             await self._require_working_page(definitions[0], present.get(self.app.name))
         await retain_running_files(self.app, definitions, present)
         if with_release_command:
+            self.release.runs_release_command = bool(self.release.config.release_command)
             self.release.database_moments.extend(await take_moments(self.app, self.release.config))
         self.release = await self.app.lock.add_release(self.release, replace_settings=True)
         async with self.recorded():
             if with_release_command:
                 await _run_release_command(self.app, self.release, definitions[0])
-            await self.roll_out()
+            try:
+                await self.roll_out()
+            except DomainError:
+                if self.app.current is not None:  # it continues to serve, with the migrated data
+                    shown = self.app.caller.shown_command
+                    for line in migration_notes([self.release], self.release.config, shown):
+                        self.app.detail(line)
+                raise
 
     async def _require_working_page(self, new: LrpDefinition, web: DesiredLrp | None) -> None:
         """If the start page works now, require it to work in the new release too.

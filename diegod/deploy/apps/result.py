@@ -38,6 +38,8 @@ class DeployedApp:
     http_status: int | None = None  # of the start page. None: there was no HTTP response
     #: After a rollback: `db restore` for each database that an undone release could have migrated.
     restore_commands: Sequence[str] = ()
+    #: After a rollback: the release commands that have run since the restored release.
+    release_commands: Sequence[str] = ()
 
     @property
     def url(self) -> str:

@@ -1,9 +1,10 @@
 """Decides what a rollback restores and what it retains, and describes that. Pure."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import deepcopy
 
 from diegod.models.databases.names import short_command
+from diegod.models.hints.printable import one_line
 from diegod.models.limits import DATABASE_NAME_BYTES_MAX
 from diegod.models.network.route_options import same_route
 from diegod.models.network.routes import claims, http_claim
@@ -57,6 +58,43 @@ def rollback_effects(target: AppConfig, current: AppConfig, restored: AppConfig)
         yield f"This restores the route {added}"
     if retained := route_names(restored.routes, without=target.routes):
         yield f"This retains the route {retained}. Remove a host name with diegod app route --rm"
+
+
+def releases_since(target: Release, releases: Sequence[Release]) -> list[Release]:
+    """Return the later releases. If `target` is a rollback, its code is that of an earlier one."""
+    number, restored = target.number, {each.number: each.rollback_of for each in releases}
+    while 0 < restored.get(number, 0) < number:
+        number = restored[number]
+    return [each for each in releases if each.number > number]
+
+
+def release_commands(undone: Iterable[Release]) -> dict[str, list[Release]]:
+    """Return each release command that has run, with its releases, oldest first."""
+    commands: dict[str, list[Release]] = {}
+    for each in sorted(undone, key=lambda each: each.number):
+        if each.runs_release_command:
+            commands.setdefault(each.config.release_command, []).append(each)
+    return commands
+
+
+def migration_notes(
+    undone: Sequence[Release], config: AppConfig, shown: Callable[[str], str] = str
+) -> Iterator[str]:
+    """Yield sentences that name the releases' commands, and how to restore the earlier data."""
+    commands = release_commands(undone)
+    for command, releases in commands.items():
+        numbers = ", ".join(f"{x.number}{' (failed)' * (x.state == x.FAILED)}" for x in releases)
+        noun = "releases" if len(releases) > 1 else "release"
+        yield f"The release command `{one_line(shown(command))}` has run in {noun} {numbers}"
+    restores = restore_commands(undone, config)
+    yield from map(restore_hint, restores)
+    if commands and not restores:
+        first = next(iter(commands.values()))[0]
+        at = f"{first.created_at.ToDatetime():%Y-%m-%dT%H:%M:%S}Z"
+        yield restore_hint(f"restore a backup from before {at}")
+        for name in sorted({x.volume for x in config.volumes if x.volume and not x.read_only}):
+            restore = f"diegod volume restore {name} --to {at}"
+            yield f"If the data is in the volume {name}, stop the app, and run: {restore}"
 
 
 def restore_commands(undone: Iterable[Release], config: AppConfig) -> list[str]:

@@ -142,8 +142,9 @@ async def test_an_engine_without_an_archive_is_offered_a_restore_and_a_rollback_
     status.gets_local_backups, status.volume.replicated_by = True, ""
     status.database.report.ClearField("recovery")
     status.volume.local_backups.add(cell_id="cell-1", count=2)
-    moments = calls["AppService/ListReleases"].releases[1].database_moments
-    moments.add(database="shop-db", backup_at={"seconds": 60})
+    release = calls["AppService/ListReleases"].releases[1]
+    release.runs_release_command, release.config.release_command = True, "./migrate"
+    release.database_moments.add(database="shop-db", backup_at={"seconds": 60})
 
     row, (app,) = await page(site), (await site.view("apps/default/shop"))["apps"]
 
@@ -151,3 +152,4 @@ async def test_an_engine_without_an_archive_is_offered_a_restore_and_a_rollback_
     assert "newest backup" in offer["warning"]
     assert ["local backups", "2 on the disk of cell-1"] in row["recovery"]
     assert "db restore shop-db --to 1970-01-01T00:01:00Z" in app["actions"][0]["warning"]
+    assert "`./migrate` has run" in app["actions"][0]["warning"]

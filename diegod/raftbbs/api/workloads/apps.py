@@ -120,6 +120,7 @@ class AppService:
             request_id=request.request_id,
             source_ids=given.source_ids,
             database_moments=given.database_moments,
+            runs_release_command=given.runs_release_command,
         )
         release.config.ClearField("removed_processes")
         release.config.ClearField("adopted_routes")

@@ -50,6 +50,11 @@ async def migrate(ann, **options):
     return await pushing.push_app(ann, ann.api, target, pushing.PushOptions(**options))
 
 
+def line_with(ann, text):
+    (index,) = (i for i, each in enumerate(ann.lines) if text in each)
+    return index
+
+
 async def created_at(ann, number):
     (release,) = (x for x in await ann.api.apps.releases("shop") if x.number == number)
     return f"{release.created_at.ToDatetime().isoformat()}Z"
@@ -73,9 +78,34 @@ async def test_a_rollback_names_the_moment_before_the_first_undone_command(ann):
         f"diegod db restore one --to {await created_at(ann, first)} --as one-before-{first} "
         "--replacement",
     )
-    for shown in (ann.lines[-2:], failure.value.details):
+    assert result.release_commands == ("up",)
+    named = line_with(ann, f"`up` has run in releases {first} (failed), {first + 1}")
+    assert named < line_with(ann, f"Rolling out release {result.release}")
+    for shown in (ann.lines[named + 1 : named + 3], failure.value.details):
         assert [each.partition(": ")[2] for each in shown] == [*result.restore_commands]
-    assert (await changes.roll_back(ann, ann.api, "shop", None)).restore_commands == ()
+
+    forward = await changes.roll_back(ann, ann.api, "shop", None)
+    assert (forward.restore_commands, forward.release_commands) == ((), ())
+    back = await changes.roll_back(ann, ann.api, "shop", None)  # to the first rollback
+    assert (back.restore_commands, back.release_commands) == (result.restore_commands, ("up",))
+
+
+async def test_a_skipped_command_is_not_named(ann):
+    await migrate(ann, with_release_command=False)
+
+    assert (await changes.roll_back(ann, ann.api, "shop", None)).release_commands == ()
+
+
+async def test_a_failed_rollout_names_the_command_that_has_run(ann, monkeypatch):
+    monkeypatch.setattr(
+        releasing, "roll_out", AsyncMock(side_effect=DomainError(Reason.FAILED, ""))
+    )
+    ann.shown_command = lambda _: "(hidden)"
+
+    with pytest.raises(DeployError):
+        await migrate(ann)
+
+    assert line_with(ann, "`(hidden)` has run in release") < line_with(ann, "db restore one")
 
 
 @pytest.mark.parametrize(
