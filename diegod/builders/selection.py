@@ -20,6 +20,7 @@ from diegod.models.hints.invisible_characters import in_one_line
 from diegod.plugins import Plugins, load_plugins
 
 _DOCKERFILE = re.compile(r"([\w-]+/){0,2}([\w-]+\.)?(Docker|Container)file(\.[\w-]+)?")
+_COMPOSE_FILE = re.compile(r"(docker-)?compose(?P<variant>[.-][\w.-]+)?\.ya?ml")
 
 
 @dataclass(frozen=True)
@@ -103,6 +104,14 @@ def _other_matches(
 
 
 def _undetected(source: Source, plugins: Plugins) -> Iterator[str]:
+    if found := [*filter(None, map(_COMPOSE_FILE.fullmatch, sorted(source.paths())))]:
+        usual = next((each[0] for each in found if not each["variant"]), "")
+        path = usual or found[0][0]
+        yield (
+            f"this directory has a Compose project ({path}), and no app that push can build. "
+            f"To deploy the project, run there: diegod compose{f' -f {path}' * (not usual)} up -d"
+        )
+        return
     if source.paths():
         yield "no builder detects an app in this directory. The builders look for these files:"
     else:

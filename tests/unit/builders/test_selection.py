@@ -12,6 +12,7 @@ from diegod.builders.selection import choose_builder
 from diegod.contracts.builder import BaseImage, BuildError, BuildPlan, Detection, Source
 from diegod.plugins import BuilderPlugin, hookimpl, load_plugins
 from diegod.plugins.registry import PluginSource, judged, registry
+from diegod.specs.compose.files.discovery import FILE_NAMES
 from diegod.testing.memory_source import MemorySource
 from tests.unit.builders.plans import (
     FLASK,
@@ -56,6 +57,18 @@ def test_the_builder_is_detected_from_the_source(files: Files, builder: str) -> 
 def test_an_undetected_source_gets_the_list_of_expected_files() -> None:
     with pytest.raises(BuildError, match=r"(?s)requirements\.txt.*--builder"):
         plan_build({"README.md": ""})
+
+
+@pytest.mark.parametrize("name", FILE_NAMES)
+def test_a_compose_project_gets_its_command_instead_of_that_list(name: str) -> None:
+    with pytest.raises(BuildError, match=r"^[^\n]*diegod compose up -d$"):
+        plan_build({name: "", "compose.override.yaml": "", "api/Dockerfile": ""})
+    assert chosen_builder({name: "", **EXPRESS}) == "node"
+
+
+def test_a_compose_file_with_another_name_needs_a_flag() -> None:
+    with pytest.raises(BuildError, match=r"compose -f docker-compose\.prod\.yml up"):
+        plan_build({"docker-compose.prod.yml": ""})
 
 
 def test_a_second_match_is_reported() -> None:
