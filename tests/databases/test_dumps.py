@@ -90,12 +90,12 @@ def test_a_dump_from_heroku_is_imported_exported_and_imported_again(db, tmp_path
 
     rejected = error_of(db, "import", "shop", str(file))
     assert f"db import shop {file} --as shop-2" in rejected
-    assert "db bind shop-2" in rejected
+    assert "--from" not in rejected
     assert "truncated" in error_of(
         db, "import", "shop", "-", "--as", "shop-2", given=exported[:-20]
     )
     assert db.run("ls", "-o", "name").out.split() == ["shop"]
-    db.run("import", "shop", str(file), "--as", "shop-2")
+    assert "db bind shop-2 APP" in db.run("import", "shop", str(file), "--as", "shop-2").err
     assert db.sql("shop-2", CONTENT) == EXPECTED
 
 

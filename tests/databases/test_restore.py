@@ -34,7 +34,7 @@ def test_restore_returns_exactly_the_requested_moment(db):
     db.sql("shop", "drop table t")
 
     done = db.run("restore", "shop", "--to", first, "--as", "old")
-    assert "diegod db bind old --from " in done.err
+    assert "diegod db bind old APP --replace" in done.err
     insert(db, "old", 3)
     assert restored_rows(db, "old") == [1, 3]
     assert db.sql("shop", "select to_regclass('t')") == ""

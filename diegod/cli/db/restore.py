@@ -56,9 +56,11 @@ async def restore(
         diegod db restore shop-db --to "10 minutes ago" --as shop-db-2 --replacement
         diegod db bind shop-db-2 --from shop-db
 
-        # Copy the present state
-        diegod db restore shop-db --as shop-db-test
+        # Copy the present state for staging
+        diegod db restore shop-db --as staging-db-2
+        diegod db bind staging-db-2 shop-staging --replace
     """
+    from diegod.deploy.databases.bound_apps import binding_advice
     from diegod.deploy.databases.operations import DatabaseOptions, moment_text, restore_database
 
     moment = None if to is None else parse_moment("--to", to, session.clock.wall())
@@ -73,6 +75,8 @@ async def restore(
             session, client, name, new_name, moment, options, is_replacement=replacement
         )
         await print_result(session, client, new_name)
+        advice = await binding_advice(client, name, new, is_replacement=replacement)
     when = moment_text(session, restored)
     session.say(f"database {new_name} has the data of {name} as of {when}")
-    session.say(f"To switch all workloads to it: {new.command('db bind', '--from', name)}")
+    for line in advice:
+        session.say(line)

@@ -112,7 +112,9 @@ async def _restore(call: ActionCall) -> None:
         is_replacement=is_replacement,
     )
     caller.note(f"database {new} has the data of {call.name} as of {moment_text(caller, restored)}")
-    if users := await bound_names(call.client, await find_database(call.client, call.name)):
+    if not is_replacement:
+        caller.note(f'To use {new} in one app, such as staging, open it and choose "Bind an app"')
+    elif users := await bound_names(call.client, await find_database(call.client, call.name)):
         caller.note(f"{call.name} is still used by {', '.join(users)}. To switch, open {new}")
     else:
         caller.note(f"Nothing uses {call.name}. To bind an app or switch one to {new}, open {new}")

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from diegod.deploy.databases.records import StoredDatabase
+from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.lookup.apps import usable_release
 from diegod.deploy.lookup.workloads import or_none
 from diegod.specs.apps.bindings import app_bindings
@@ -48,3 +48,24 @@ async def bound_names(client: "Client", database: StoredDatabase) -> list[str]:
     bindings = await stored_bindings(client, database)
     others = {each.name for each in bindings if each.prefix}
     return sorted(others.union(await bound_apps(client, database, bindings)))
+
+
+async def binding_advice(
+    client: "Client", source: str, new: StoredDatabase, *, is_replacement: bool = False
+) -> list[str]:
+    """Return the ways to use a database that was restored or imported next to `source`.
+
+    It can be a copy for staging, so the command that moves all bindings names their workloads.
+    """
+    old = await or_none(find_database(client, source))
+    users = ", ".join(await bound_names(client, old)) if old else ""
+    move, bind = (
+        new.command("db bind", "--from", source),
+        new.command("db bind", "APP", "--replace"),
+    )
+    if users and is_replacement:
+        return [f"To move {users} from {source} to {new.name}: {move}"]
+    advice = [f"To use {new.name} in one app, such as staging: {bind}"]
+    if users:
+        advice.append(f"Only if {users} must stop using {source}: {move}")
+    return advice

@@ -26,6 +26,7 @@ from diegod.database_tools.layout import (
 from diegod.database_tools.row_security import CHOICE
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task
+from diegod.deploy.databases.bound_apps import binding_advice
 from diegod.deploy.databases.dump_upload import DumpUpload, open_dump
 from diegod.deploy.databases.leases import Lease, leased
 from diegod.deploy.databases.operations import DatabaseOptions, create_database, remove_database
@@ -129,7 +130,8 @@ async def import_dump(
         caller.warn(f"warning: unlike {name}, {new_name} has only a local repository. Run: {fix}")
     if new_name:
         await _warn_of_lost_settings(caller, client, original, database)
-        caller.note(f"To switch all workloads to {new_name}: {_switch_command(database, name)}")
+        for line in await binding_advice(client, name, database):
+            caller.note(line)
     return result
 
 
@@ -245,10 +247,6 @@ def _named(database: StoredDatabase, name: str) -> StoredDatabase:
     return replace(database, record=Database(name=name, domain=database.domain))
 
 
-def _switch_command(database: StoredDatabase, old: str) -> str:
-    return database.command("db bind", "--from", old)
-
-
 async def _has_tables_error(
     client: "Client", database: StoredDatabase, arguments: list[str]
 ) -> DeployError:
@@ -258,8 +256,7 @@ async def _has_tables_error(
     return DeployError(
         Reason.RESOURCE_CONFLICT,
         f"database {database.name} already has tables, for example from an app's migrations, so "
-        f"nothing was imported. To import into a new database, and switch to it: {again} "
-        f"&& {_switch_command(_named(database, new), database.name)}",
+        f"nothing was imported. To import into a new database: {again}",
     )
 
 
