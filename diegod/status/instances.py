@@ -49,7 +49,8 @@ def _stopping(row: ActualLrp, facts: StatusFacts, now: float) -> RecordStatus:
     if not facts.is_present(row.cell_id):
         reason = f"stopping, but its cell {row.cell_id} is missing; its record will be removed"
         return in_next_pass(facts, reason, now, held=True)
-    drain_s = DEFAULT_DRAIN_TIMEOUT_MS / 1000 if row.may_finish_requests else 0.0
+    may_wait = row.may_finish_requests or row.pauses_requests
+    drain_s = DEFAULT_DRAIN_TIMEOUT_MS / 1000 if may_wait else 0.0
     return moving(f"stopping on {row.cell_id}", now + drain_s + facts.stop_timeout_s)
 
 

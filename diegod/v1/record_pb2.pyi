@@ -2348,6 +2348,7 @@ class ActualLrp(_message.Message):
     CRASH_SUMMARY_FIELD_NUMBER: _builtins.int
     CRASHED_AT_FIELD_NUMBER: _builtins.int
     TOTAL_CRASHES_FIELD_NUMBER: _builtins.int
+    PAUSES_REQUESTS_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     index: _builtins.int
     domain: _builtins.str
@@ -2397,6 +2398,8 @@ class ActualLrp(_message.Message):
     """`crash_reason` without the output that it quotes. Empty if it quotes none, or before cluster format 7"""
     total_crashes: _builtins.int
     """All of those crashes. Unlike `crash_count`, a long run does not reset it"""
+    pauses_requests: _builtins.bool
+    """With `stopping`: new HTTP requests wait for its replacement, so it drains only briefly"""
     @_builtins.property
     def needs(self) -> Global___PlacementNeeds: ...
     @_builtins.property
@@ -2483,10 +2486,11 @@ class ActualLrp(_message.Message):
         crash_summary: _builtins.str = ...,
         crashed_at: _abc.Iterable[_timestamp_pb2.Timestamp] | None = ...,
         total_crashes: _builtins.int = ...,
+        pauses_requests: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "failed_at", b"failed_at", "listening", b"listening", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "provenance", b"provenance", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_revision", b"adopted_revision", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "crash_count", b"crash_count", "crash_reason", b"crash_reason", "crash_summary", b"crash_summary", "crashed_at", b"crashed_at", "crashed_on_cell_ids", b"crashed_on_cell_ids", "definition", b"definition", "definition_revision", b"definition_revision", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "failed_at", b"failed_at", "finished", b"finished", "for_balance", b"for_balance", "grants", b"grants", "health", b"health", "health_reason", b"health_reason", "index", b"index", "instance_guid", b"instance_guid", "last_cell_id", b"last_cell_id", "listening", b"listening", "makes_way_for", b"makes_way_for", "may_finish_requests", b"may_finish_requests", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "presence", b"presence", "process_guid", b"process_guid", "provenance", b"provenance", "ready_revision", b"ready_revision", "routable", b"routable", "since", b"since", "state", b"state", "stopping", b"stopping", "total_crashes", b"total_crashes", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason", "zone", b"zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_revision", b"adopted_revision", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "crash_count", b"crash_count", "crash_reason", b"crash_reason", "crash_summary", b"crash_summary", "crashed_at", b"crashed_at", "crashed_on_cell_ids", b"crashed_on_cell_ids", "definition", b"definition", "definition_revision", b"definition_revision", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "failed_at", b"failed_at", "finished", b"finished", "for_balance", b"for_balance", "grants", b"grants", "health", b"health", "health_reason", b"health_reason", "index", b"index", "instance_guid", b"instance_guid", "last_cell_id", b"last_cell_id", "listening", b"listening", "makes_way_for", b"makes_way_for", "may_finish_requests", b"may_finish_requests", "needs", b"needs", "net_info", b"net_info", "pauses_requests", b"pauses_requests", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "presence", b"presence", "process_guid", b"process_guid", "provenance", b"provenance", "ready_revision", b"ready_revision", "routable", b"routable", "since", b"since", "state", b"state", "stopping", b"stopping", "total_crashes", b"total_crashes", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason", "zone", b"zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

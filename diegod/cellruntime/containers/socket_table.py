@@ -25,8 +25,9 @@ _CLONE_NEWNET = 0x40000000
 _ESTABLISHED, _FIN_WAIT1, _LISTEN = 1, 4, 10
 #: struct inet_diag_msg: family, state, local port, local and remote address, and the send queue.
 _MESSAGE = struct.Struct("=BB2x2s2x16s16s20xI8x")
-#: struct tcp_info: last_data_sent, last_data_recv, last_ack_recv, data_segs_in and data_segs_out.
-_TCP_INFO = struct.Struct("=44xI4xII92xII")
+#: struct tcp_info: last_data_sent, last_data_recv, last_ack_recv, bytes_acked, data_segs_in and
+#: data_segs_out.
+_TCP_INFO = struct.Struct("=44xI4xII60xQ24xII")
 
 
 class KernelSockets:
@@ -61,11 +62,11 @@ class KernelSockets:
     def _connection(
         self, port: int, peer: IPv4Address | IPv6Address, unsent: int, info: bytes
     ) -> TcpConnection:
-        sent_ms, received_ms, acked_ms, segments_in, segments_out = _TCP_INFO.unpack_from(info)
+        sent_ms, received_ms, acked_ms, sent_bytes, *segments = _TCP_INFO.unpack_from(info)
         # The kernel's clock ticks every few milliseconds. Within one tick, the order is unknown, so
         # the connection is idle only if the peer has acknowledged something since, or if each
         # segment got one in reply. A client often sends its next request within that tick.
-        is_tie_lost = received_ms == sent_ms == acked_ms and segments_in != segments_out
+        is_tie_lost = received_ms == sent_ms == acked_ms and segments[0] != segments[1]
         return TcpConnection(
             local_port=port,
             is_loopback=peer.is_loopback,
@@ -74,6 +75,7 @@ class KernelSockets:
             unsent_bytes=unsent,
             received_ago_s=received_ms / 1000,
             sent_ago_s=sent_ms / 1000,
+            sent_bytes=sent_bytes,
         )
 
 

@@ -11,7 +11,7 @@ from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.commands import is_permanent_rejection
 from diegod.cellruntime.core.container import Container, RowView, mark_unassigned, note_row
 from diegod.cellruntime.core.container_record import ContainerOutcome, OutcomeKind, Phase
-from diegod.cellruntime.core.draining import POLL_S, ConnectionDrain, drain_timeout_s
+from diegod.cellruntime.core.draining import POLL_S, ConnectionDrain, drain_timeout_s, is_pause
 from diegod.cellruntime.core.lifecycle import State
 from diegod.cellruntime.core.sockets import SocketTable
 from diegod.cellruntime.core.states import CellState
@@ -92,7 +92,8 @@ def stop(
     if _may_still_be_routed(s, container):
         takes_traffic, drain_s = True, container.stop.unassigned_drain_s
         timeout_s = DEFAULT_DRAIN_TIMEOUT_MS / 1000 if s.facts.reads_sockets else 0.0
-    container.drain = ConnectionDrain(now, now + timeout_s) if timeout_s > drain_s else None
+    drain = ConnectionDrain(now, now + timeout_s, is_pause(container.definition, container.row))
+    container.drain = drain if timeout_s > drain_s else None
     container.is_let_go = takes_traffic or container.drain is not None
     container.monitor = None
     s.move(container, State.STOPPING, why)

@@ -20,6 +20,7 @@ class TcpConnection:
     unsent_bytes: int = 0
     received_ago_s: float = 0.0  # since the last data from the peer
     sent_ago_s: float = 0.0  # since the last data to the peer
+    sent_bytes: int = 0  # in total, as far as the peer has acknowledged them
 
 
 @value

@@ -85,7 +85,7 @@ class SlowInstances:
 
     def _activity(self, row: ActualLrp, after: str) -> str:
         if row.stopping:
-            has_requests = row.may_finish_requests and row.net_info.ports
+            has_requests = (row.may_finish_requests or row.pauses_requests) and row.net_info.ports
             why = ": it finishes its requests first" if has_requests else ""
             return f"still stopping {after}{why}"
         if not self._is_new(row):

@@ -25,6 +25,7 @@ from diegod.v1.record_pb2 import ActualLrp, Cell, DesiredLrp
 
 CellOf = Callable[[str], Cell | None]
 _NS_PER_MS = NS_PER_S // 1000
+_HTTP_PORTS = (80, 443)
 
 
 class Permission(NamedTuple):
@@ -105,6 +106,22 @@ def may_finish_requests(row: ActualLrp, desired: DesiredLrp | None) -> bool:
     if writes_volume(desired) or _blocks_recreate(row, desired):
         return False
     return desired.mode == LrpDefinition.GLOBAL or desired.instances > max_unavailable(desired)
+
+
+def pauses_requests(row: ActualLrp, desired: DesiredLrp | None) -> bool:
+    """Return whether routers hold new HTTP requests until a stopping instance is replaced.
+
+    Its running requests then finish too, but each second of that is added to the pause.
+    """
+    if desired is None or row.state != ActualLrp.RUNNING or row.unhealthy_reason:
+        return False
+    return serves_http(desired) and not may_finish_requests(row, desired)
+
+
+def serves_http(desired: DesiredLrp) -> bool:
+    """Return whether a router may send it HTTP requests. A TCP route can have an HTTP port."""
+    is_published = any(each.external_port in _HTTP_PORTS for each in desired.routes.tcp)
+    return bool(desired.routes.http) or desired.automatic_hostname or is_published
 
 
 def may_stop(

@@ -213,7 +213,7 @@ def _lrp(
         policy.on_success = policy.FINISH  # its "crashes" are exits with status 0
     if guid in ("web-0", "shop-0"):
         definition.ports.add(container_port=PORT)
-        definition.drain_ms = 500
+        definition.drain_ms, definition.automatic_hostname = 500, True
     if guid == "db-members":
         definition.metric_tags[DATABASE_MEMBER_TAG] = "true"
         definition.update.order = UpdatePolicy.STOP_FIRST

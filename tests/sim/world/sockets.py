@@ -22,6 +22,10 @@ PORT = 8080
 _DRAIN_TIMEOUT_S = 30.0
 
 
+def _finishes_requests(row: ActualLrp) -> bool:
+    return row.may_finish_requests or row.pauses_requests
+
+
 class SimSockets:
     def __init__(self, ring: "Ring") -> None:
         self._ring = ring
@@ -38,7 +42,8 @@ class SimSockets:
             return SocketTable()
         is_busy = with_connections and self._is_busy(guid)
         self._ring.counts["busy instances found"] += is_busy
-        return SocketTable((TcpListener(PORT),), (TcpConnection(PORT),) if is_busy else ())
+        request = TcpConnection(PORT, is_unanswered=True)
+        return SocketTable((TcpListener(PORT),), (request,) if is_busy else ())
 
     def judge(self, command: Command, before: Row | None, change: Change) -> None:
         """Check that a listening instance is not retired before its replacement listens."""
@@ -46,7 +51,8 @@ class SimSockets:
         if not isinstance(before, ActualLrp) or before.stopping or not after.stopping:
             return
         since = self._stopping_since.setdefault(after.instance_guid, self._ring.loop.time())
-        if after.may_finish_requests and self._request_s(after.instance_guid) > _DRAIN_TIMEOUT_S:
+        self._ring.counts["pauses for a replacement"] += after.pauses_requests
+        if _finishes_requests(after) and self._request_s(after.instance_guid) > _DRAIN_TIMEOUT_S:
             self._last_full_drain_at = since
         if command.HasField("retire_instance") and self._must_stay_until_replaced(before):
             self._ring.counts["listening instances replaced"] += 1
@@ -59,7 +65,7 @@ class SimSockets:
         """Check that a container is not stopped during a request before its drain timeout."""
         guid = handle.removeprefix("l-")
         row = self._rows.instances.get(guid)
-        if row is None or row.cell_id != cell_id or not row.may_finish_requests:
+        if row is None or row.cell_id != cell_id or not _finishes_requests(row):
             return
         if row.listening.open_ports and self._is_busy(guid):
             drained_s = self._ring.loop.time() - self._stopping_since[guid]

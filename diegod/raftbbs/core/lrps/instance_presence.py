@@ -8,7 +8,7 @@ sends each command (`scheduler.core`).
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
-from diegod.models.lifecycle.retirement import may_finish_requests, starts_first
+from diegod.models.lifecycle.retirement import may_finish_requests, pauses_requests, starts_first
 from diegod.raftbbs.core.decision import (
     Changed,
     Decision,
@@ -18,6 +18,7 @@ from diegod.raftbbs.core.decision import (
     changed,
     removed,
 )
+from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.lrps.desired import being_removed
 from diegod.raftbbs.core.lrps.instance_rows import (
@@ -161,7 +162,10 @@ def _stopping(view: View, row: ActualLrp) -> Decision:
 def _mark_stopping(view: View, row: ActualLrp) -> None:
     row.stopping = True
     row.routable = False
-    row.may_finish_requests = may_finish_requests(row, view.desired_lrp(row.process_guid))
+    desired = view.desired_lrp(row.process_guid)
+    row.may_finish_requests = may_finish_requests(row, desired)
+    if view.cluster_format() >= FORMAT_8:  # For 0.6 only: its members do not record this
+        row.pauses_requests = pauses_requests(row, desired)
 
 
 def _restore_ordinary(view: View, row: ActualLrp) -> Decision:

@@ -146,7 +146,7 @@ def leave_cell(row: ActualLrp) -> str:
     row.unhealthy_reason = row.unready_reason = ""
     row.health, row.health_reason = ActualLrp.UNCHECKED, ""
     row.ClearField("listening")
-    row.may_finish_requests = False
+    row.may_finish_requests = row.pauses_requests = False
     row.placed_cell_id = ""
     row.cell_id = ""
     row.cell_incarnation = 0

@@ -35,12 +35,13 @@ async def test_a_request_is_unanswered_until_its_response_is_sent() -> None:
         assert TcpListener(port, is_loopback=True) in table.listeners
         with socket.create_connection(("127.0.0.1", port)) as client, listener.accept()[0] as app:
             assert not (await connection_when(port, lambda each: True)).is_unanswered
-            for _ in range(3):
+            for responses in range(3):
                 client.sendall(b"request")
                 app.recv(100)
                 waiting = await connection_when(port, lambda each: each.received_ago_s > 0.02)
                 assert waiting.is_unanswered
                 assert waiting.is_from_container
+                assert waiting.sent_bytes == responses * len(b"response")
                 app.sendall(b"response")
                 client.recv(100)
                 done = await connection_when(port, lambda each: each.sent_ago_s > 0.02)

@@ -20,11 +20,14 @@ def pooled(**fields: Any) -> TcpConnection:
     return TcpConnection(8080, is_from_container=True, **fields)
 
 
-def stopping(*, may_finish: bool = True, unhealthy: str = "", **definition: int) -> Play:
+def stopping(
+    *, may_finish: bool = True, pauses: bool = False, unhealthy: str = "", **definition: int
+) -> Play:
     play = Play(reads_sockets=True)
     play.lrp_running(TCP)
     row = instance("RUNNING", revision=12, checks=(TCP,), stopping=True, routable=False)
-    row.may_finish_requests, row.unhealthy_reason = may_finish, unhealthy
+    row.may_finish_requests, row.unhealthy_reason = may_finish and not pauses, unhealthy
+    row.pauses_requests = pauses
     for name, value in definition.items():
         setattr(row.definition, name, value)
     play.see(row)
@@ -81,6 +84,36 @@ def test_connections_are_classified_as_busy_or_idle(
     play = stopping()
     play.wait(3)
     assert read(play, connection) == ([] if is_busy else SIGNAL)
+
+
+@pytest.mark.parametrize(
+    ("fields", "drain_s"),
+    [
+        ({"is_unanswered": True, "sent_ago_s": 20}, 30),
+        ({"is_unanswered": True, "sent_ago_s": 20, "sent_bytes": 25}, 30),
+        ({"received_ago_s": 20, "sent_bytes": 9000, "unsent_bytes": 5000}, 30),
+        ({"is_unanswered": True, "received_ago_s": 4, "sent_ago_s": 4, "sent_bytes": 900}, 10),
+        ({"received_ago_s": 20, "sent_ago_s": 0.5, "sent_bytes": 900}, 10),
+        ({"received_ago_s": 20, "sent_ago_s": 19, "sent_bytes": 130}, 3),
+        ({"received_ago_s": 0.2, "sent_ago_s": 0.1, "sent_bytes": 900}, 3),
+    ],
+    ids=["upload", "100-continue", "download", "read", "stream", "websocket", "chat"],
+)
+def test_a_pause_waits_for_requests_but_not_for_websockets(
+    fields: dict[str, Any], drain_s: int
+) -> None:
+    play, waited_s = stopping(pauses=True), 3.0
+    instructions = play.wait(waited_s)
+    while instructions == READ and not (instructions := read(play, TcpConnection(8080, **fields))):
+        waited_s += POLL_S
+        instructions = play.wait(POLL_S)
+    assert (instructions, waited_s) == (SIGNAL, drain_s)
+
+
+def test_a_pause_waits_for_every_connection_with_an_explicit_timeout() -> None:
+    play = stopping(pauses=True, drain_timeout_ms=20_000)
+    assert play.wait(15) == READ
+    assert read(play, FROM_ROUTER) == []
 
 
 def test_a_drain_on_the_host_network_checks_only_the_instances_ports() -> None:

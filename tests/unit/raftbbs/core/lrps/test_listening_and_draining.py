@@ -2,10 +2,13 @@
 
 from pathlib import Path
 
+import pytest
+
 from diegod.internal.v1 import command_pb2 as c
-from diegod.v1.record_pb2 import ActualLrp, Listening
+from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Listening
 from tests.unit.raftbbs.core.lrps.test_finished import board_with, exited
 from tests.unit.raftbbs.core.lrps.test_instances import placed, repair, running
+from tests.unit.raftbbs.core.replica_board import ReplicaBoard, an_lrp
 
 
 def test_open_ports_are_stored(tmp_path: Path) -> None:
@@ -37,3 +40,25 @@ def test_a_stopping_instance_may_finish_its_requests(tmp_path: Path) -> None:
     row = board.say("cell/c1", start_instance=start).actual_lrp
     stored = repair(board, "retire_instance", row).actual_lrp
     assert (stored.stopping, stored.may_finish_requests) == (True, True)
+
+
+@pytest.mark.parametrize(
+    ("fields", "cluster_format", "pauses"),
+    [
+        ({"automatic_hostname": True}, 8, True),
+        ({"routes": {"http": [{"hostname": "a.test", "path": "/", "port": 80}]}}, 8, True),
+        ({"routes": {"tcp": [{"external_port": 80, "port": 80}]}}, 8, True),
+        ({"routes": {"tcp": [{"external_port": 5432, "port": 80}]}}, 8, False),
+        ({"automatic_hostname": True}, 7, False),
+    ],
+)
+def test_the_only_instance_of_a_site_pauses_its_requests(
+    tmp_path: Path, fields: dict[str, object], cluster_format: int, pauses: bool
+) -> None:
+    board = ReplicaBoard.open(tmp_path, cluster_format=cluster_format).with_brain().with_cell("c1")
+    lrp = an_lrp(instances=1)
+    lrp.MergeFrom(DesiredLrp(update={"order": "STOP_FIRST"}, **fields))
+    board.say("user/ann", desire_lrp=c.DesireLrp(desired_lrp=lrp, definition=b"1"))
+    stored = repair(board, "retire_instance", running(board)).actual_lrp
+    assert (stored.stopping, stored.may_finish_requests) == (True, False)
+    assert stored.pauses_requests is pauses
