@@ -27,5 +27,5 @@ INTERFACE_VERSION = 1
 #: Version 1.12 added `database` and `diegod.database_tools.api`.
 #: Version 1.13 added `Capabilities.shared_file_locks`, `EngineTools.import_databases` and
 #: `SampleStatements.session_client`. It also added `ContainerOptions.discard_output`,
-#: `CopiesDirectories` and `DatabaseEngine.termination_arguments`.
+#: `CopiesDirectories`, `DatabaseEngine.termination_arguments` and `ServicePort.is_paused`.
 INTERFACE_MINOR = 13

@@ -49,6 +49,8 @@ class ServicePort:
     name: str  # the port's name in the definition
     port: int  # the container port in the definition
     targets: tuple[RouteTarget, ...]
+    #: No target is ready because of a planned restart. New HTTP requests should wait for its end.
+    is_paused: bool = False
 
 
 @dataclass(frozen=True)

@@ -7,12 +7,13 @@ from dataclasses import replace
 from diegod.contracts.routes import HttpRoute, RouteTarget, ServicePort, TcpRoute
 from diegod.haproxy.state import ProxyBackend, ProxyServer
 from diegod.models.network.traffic_split import WEIGHT_MAX
+from diegod.router import haproxy_hold as hold
 from diegod.router.rules.parts import RouteRules
 
 #: Only connection failures are retried. HAProxy has one counter for all kinds of retries, so it
 #: would send a request that crashes its handler to one instance after another.
 #: `rules.connections` turns the reuse of connections on.
-_HTTP = ("mode http", "option http-server-close")
+_HTTP = ("mode http", "option http-server-close", hold.REJECTION)
 #: HAProxy's consistent hash uses only the lowest 20 bits of a server's number.
 _SERVER_NUMBERS = 1_000_000
 #: The weight of an instance in a consistent hash. A canary can have four times as much.
@@ -30,6 +31,13 @@ REJECTED = RouteRules(
 def http_backends(
     name: str, port: ServicePort | None, rules: RouteRules
 ) -> dict[str, ProxyBackend]:
+    """During a pause, the old instance retains its weight.
+
+    It then gets only a request that has passed the frontend just before the pause. With the weight
+    0, that request would fail.
+    """
+    if port is not None and port.is_paused:
+        port = replace(port, targets=tuple(replace(e, is_draining=False) for e in port.targets))
     servers = servers_of(port) if port is not None else {}
     if rules.numbers_servers and port is not None:
         servers = _numbered(servers_of(_with_hash_weights(port)))

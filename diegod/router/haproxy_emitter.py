@@ -19,6 +19,7 @@ from diegod.router.access_log.collector import AccessLog
 from diegod.router.emitter_settings import SettingsReader
 from diegod.router.haproxy_backends import route_backend
 from diegod.router.haproxy_frontends import HEADER_KB, Listeners
+from diegod.router.haproxy_hold import LUA_PROBE
 from diegod.router.haproxy_passthrough import is_passthrough
 from diegod.router.haproxy_ports import Ports, probe_ports
 from diegod.router.haproxy_rejections import Rejections
@@ -167,7 +168,8 @@ class HaproxyEmitter:
             placeholder = await asyncio.to_thread(new_placeholder)
             self._listeners = replace(self._listeners, placeholder=placeholder)
         has_pool_names = await self._proxy.accepts_line(POOL_NAME_PROBE)
-        listeners = replace(self._listeners, has_pool_names=has_pool_names)
+        has_lua = await self._proxy.accepts_line(LUA_PROBE)
+        listeners = replace(self._listeners, has_pool_names=has_pool_names, has_lua=has_lua)
         if not table.certificates:
             listeners = replace(listeners, https_port=0)
         tcp_ports = [each.external_port for each in table.tcp]

@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 
 from diegod.contracts.routes import TcpRoute
 from diegod.haproxy.state import IDLE_CLOSE_ON_RESPONSE, place
+from diegod.router import haproxy_hold as hold
 from diegod.router import haproxy_passthrough as passthrough
 from diegod.router.access_log import log_format
 from diegod.router.haproxy_backends import tcp_backend
@@ -71,6 +72,7 @@ class Listeners:
     has_access_log: bool = False
     https_defaults: HttpsDefaults = field(default_factory=HttpsDefaults)
     has_pool_names: bool = False  # HAProxy supports them; see `rules.connections`
+    has_lua: bool = False  # HAProxy was built with it; see `haproxy_hold`
 
     @property
     def ports(self) -> frozenset[int]:
@@ -122,6 +124,7 @@ def http_frontend(
         *connections.FRONTEND_LINES,
     ]
     routed = [
+        *(hold.FRONTEND_LINES if listeners.has_lua else ()),
         *(connections.OWN_POOL_LINES if listeners.has_pool_names else new_connection_rules()),
         *header_rules(has_trusted_proxies=bool(listeners.trusted_proxies)),
         *log_format.SPLIT_MAP_VALUE,

@@ -5,7 +5,8 @@ longer change. So it applies none of them: it forwards each new request through 
 every reload hands to the new process. The PROXY protocol carries the client's address, and the
 choice of socket says whether the client used TLS.
 
-Before version 3.0, the current process also forwards requests to itself. See `rules.connections`.
+The current process also forwards requests to itself: those that it has held (`haproxy_hold`), and
+before version 3.0 those that need a new connection (`rules.connections`).
 """
 
 from diegod.haproxy.state import ProxyBackend
@@ -16,6 +17,11 @@ IS_TLS = "{ var(txn.tls) -m found }"
 #: Ends the map value of a route to an HTTP/2 application, whose requests must remain HTTP/2.
 HTTP2_MARK = "|h2"
 _FORWARDS = "{ var(txn.handover) -m found }"
+#: They follow each rule that may set `txn.handover`.
+FORWARDING_RULES = (
+    f"http-request set-log-level silent if {_FORWARDS}",
+    f"http-request allow if {_FORWARDS}",
+)
 #: The largest timeout that HAProxy accepts. The current process applies the route's own.
 _FOREVER = "24d"
 
@@ -47,11 +53,7 @@ def new_connection_rules() -> list[str]:
 
 
 def _forward(to: str, condition: str) -> list[str]:
-    return [
-        f"http-request set-var(txn.handover) str({to}) if {condition}",
-        f"http-request set-log-level silent if {_FORWARDS}",
-        f"http-request allow if {_FORWARDS}",
-    ]
+    return [f"http-request set-var(txn.handover) str({to}) if {condition}", *FORWARDING_RULES]
 
 
 def handover_choices() -> list[str]:

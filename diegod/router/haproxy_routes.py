@@ -29,6 +29,11 @@ class RouteContext:
     tls_port: int
     rejected: frozenset[str]  # the backend names of routes whose rules HAProxy does not accept
     has_pool_names: bool
+    has_lua: bool
+
+    def served(self, port: ServicePort) -> ServicePort:
+        """Return the port without its pause if HAProxy cannot hold requests."""
+        return replace(port, is_paused=False) if port.is_paused and not self.has_lua else port
 
     @property
     def default_rules(self) -> RouteRules:
@@ -56,6 +61,7 @@ class RouteBackends:
         self.backends: BucketMap[ProxyBackend] = BucketMap()
         self.owners: BucketMap[str] = BucketMap()  # backend -> process guid
         self.entries: BucketMap[str] = BucketMap()  # the entries of the route map
+        self.paused: dict[str, str] = {}  # the entries of the map of paused backends
         self._spare: dict[str, ProxyBackend] = {}  # every slot, without servers
         self._shared_rules: dict[str, RouteRules] = {}  # by map key
 
@@ -129,7 +135,9 @@ class RouteBackends:
                 name = counted = slot_backend(slots[port_name(route.to)])
             elif rules.sections or rules.files or rules.maps:
                 self._shared_rules[key] = rules
-            backends = http_backends(name, route.to, rules)
+            backends = http_backends(name, port := context.served(route.to), rules)
+            if port.is_paused:
+                self.paused[name] = "1"
         self._names[key] = [*backends]
         self._users.update(self._names[key])
         self.backends.update(backends)
@@ -143,6 +151,7 @@ class RouteBackends:
         for name in self._names.pop(key, ()):
             if _recount(self._users, [name], ()):
                 self.owners.pop(name, None)
+                self.paused.pop(name, None)
                 if name in self._spare:
                     self.backends[name] = self._spare[name]
                 else:

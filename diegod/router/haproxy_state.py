@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from diegod.contracts.routes import RouteTable
 from diegod.haproxy.state import ProxyBackend, ProxyState
+from diegod.router import haproxy_hold as hold
 from diegod.router import haproxy_passthrough as passthrough
 from diegod.router.access_log.log_format import map_value
 from diegod.router.haproxy_backends import (
@@ -52,7 +53,11 @@ def route_context(listeners: Listeners, rejected: Collection[str]) -> RouteConte
         behind_proxy=bool(listeners.trusted_proxies),
     )
     return RouteContext(
-        https, listeners.passthrough_port, frozenset(rejected), listeners.has_pool_names
+        https,
+        listeners.passthrough_port,
+        frozenset(rejected),
+        listeners.has_pool_names,
+        listeners.has_lua,
     )
 
 
@@ -78,17 +83,23 @@ def router_proxy(
     backends = http.backends.copy()
     backends.update(handover_backends())
     owners, routes, all_rules = http.owners.copy(), http.entries.copy(), http.shared_rules()
-    tls_port = listeners.passthrough_port
+    tls_port, paused = listeners.passthrough_port, dict(http.paused)
     all_rules += RouteRules(files=certified_names_file(served_names(table)))
     for tcp in table.tcp:
         if tcp.external_port in listeners.ports:
             name = slot_backend(slots[port_name(tcp.to)])
-            backends.update(http_backends(name, tcp.to, context.default_rules))
+            backends.update(
+                http_backends(name, to := context.served(tcp.to), context.default_rules)
+            )
+            if to.is_paused:
+                paused[name] = "1"
             owners[name], routes["/"] = tcp.to.process_guid, map_value(name, tcp.to.domain, "", "/")
         else:
             options = "send-proxy-v2" if tcp.proxy_protocol else ""
             backends[tcp_backend(tcp)] = ProxyBackend(servers_of(tcp.to), ("mode tcp",), options)
             owners[tcp_backend(tcp)] = tcp.to.process_guid
+    if listeners.has_lua:
+        all_rules += RouteRules(files=hold.FILES, maps={hold.MAP_FILE: paused})
     ports = [each for each in table.tcp if each.external_port not in listeners.ports]
     maps, names_file, tls_frontend = {map_file: routes, **all_rules.maps}, "", []
     if tls_port:
@@ -115,6 +126,6 @@ def router_proxy(
         maps,
         files={**all_rules.files, **certificate_files(table, listeners.placeholder)},
         running_servers=http.running_servers,
-        global_lines=buffer_lines(header_kb),
+        global_lines=buffer_lines(header_kb) + (hold.GLOBAL_LINES if listeners.has_lua else ()),
     )
     return RouterProxy(state, owners)

@@ -203,7 +203,9 @@ class Router:
             if self.entrances is not None:
                 tasks.create_task(self._keep_updating_entrances(self.entrances))
             while True:
-                await self._feed.news.wait()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout_at(self._tables.pauses.next_deadline):
+                        await self._feed.news.wait()
                 self._feed.news.clear()
                 if await self._feed.find_hosts():
                     self._tables.forget()
@@ -213,7 +215,8 @@ class Router:
                 self._tables.certified_names = {
                     name for each in self._https.certificates for name in each.hostnames
                 }
-                await run_in_slices(self._tables.update_in_steps(self._feed.directory))
+                now = asyncio.get_running_loop().time()
+                await run_in_slices(self._tables.update_in_steps(self._feed.directory, now))
                 self._table = self._whole_table()
                 for emitting in self._emitting.values():
                     emitting.news.set()

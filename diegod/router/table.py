@@ -22,11 +22,12 @@ from diegod.models.network.certificate_states import is_covered
 from diegod.models.network.exposure import has_automatic_hostname
 from diegod.models.network.instance_preference import preferred
 from diegod.models.network.maintenance import entry_for
-from diegod.models.network.service_directory import ChangeReader, ServiceDirectory
+from diegod.models.network.service_directory import ChangeReader, DirectoryChanges, ServiceDirectory
 from diegod.models.network.services import automatic_names
 from diegod.models.network.traffic_split import weights
 from diegod.router.dashboard_routes import DASHBOARD, dashboard_port, dashboard_routes
 from diegod.router.host_routes import HostClaims, HostRoutes
+from diegod.router.pauses import Pauses
 from diegod.router.protection import maintenance_mode
 from diegod.router.route_options import options_of
 from diegod.router.table_changes import service_order
@@ -75,6 +76,8 @@ class RouteTables:
         self._dashboard = ("", 0)  # the host name and the relay's port in `latest`
         self._certified: set[str] = set()  # the `certified_names` in `latest`
         self.certified_names: set[str] = set()  # the names and wildcards that have a certificate
+        self._is_first = True
+        self.pauses = Pauses()
         self.relay_port = 0
         self.latest = RouteTable()
 
@@ -90,22 +93,28 @@ class RouteTables:
         is_private = directory.is_private_by_default
         return IngressRouter.ON_REQUEST if is_private else IngressRouter.UNLESS_PRIVATE
 
-    def table(self, directory: ServiceDirectory) -> RouteTable:
-        for _ in self.update_in_steps(directory):
+    def table(self, directory: ServiceDirectory, now: float = 0.0) -> RouteTable:
+        for _ in self.update_in_steps(directory, now):
             pass
         return self.latest
 
-    def update_in_steps(self, directory: ServiceDirectory) -> Iterator[None]:
+    def update_in_steps(self, directory: ServiceDirectory, now: float = 0.0) -> Iterator[None]:
         """Set `latest`. The first step reads all rows, so the directory may change between steps.
 
         Otherwise, a route that moves to another service could be missing from both.
         """
-        guids = sorted(self._outdated(directory), key=service_order)
+        changes, is_first, self._is_first = self._changes.read(directory), self._is_first, False
+        outdated = self._outdated(directory, changes) | self.pauses.expire(now)
+        guids = sorted(outdated, key=service_order)
         rows = [(g, directory.services.get(g), [*directory.instances(g)]) for g in guids]
         maintenance, has_tcp_changes = dict(directory.maintenance), False
         naming, dashboard = self.naming(directory), (directory.dashboard_host, self.relay_port)
         for guid, service, instances in rows:
-            ports = self._service_ports(service, instances) if service else {}
+            has_crashed = guid in changes.crashes
+            paused = self.pauses.update(
+                guid, service, instances, now, has_crashed=has_crashed, is_first_table=is_first
+            )
+            ports = self._service_ports(service, instances, paused) if service else {}
             _replace_run(self._ports, _port_order, service_order(guid), [*ports.values()])
             has_tcp_changes |= self._tcp.pop(guid, None) is not None
             claims = None
@@ -129,9 +138,9 @@ class RouteTables:
         all_tcp = self._winning_tcp_routes() if has_tcp_changes else self.latest.tcp
         self.latest = RouteTable(tuple(self._ports), tuple(self._http), all_tcp)
 
-    def _outdated(self, directory: ServiceDirectory) -> set[str]:
-        changes = self._changes.read(directory)
-        guids, domains = changes.services | changes.instances_of, changes.maintenance
+    def _outdated(self, directory: ServiceDirectory, changes: DirectoryChanges) -> set[str]:
+        guids = changes.services | changes.instances_of | changes.crashes
+        domains = changes.maintenance
         for key in [key for key, auth in self._auths.items() if self._auth_of(*key) != auth]:
             del self._auths[key]
             domains.add(key[0])
@@ -195,7 +204,7 @@ class RouteTables:
         return self._ips[host]
 
     def _service_ports(
-        self, service: Service, instances: Sequence[ServiceInstance]
+        self, service: Service, instances: Sequence[ServiceInstance], paused: set[int]
     ) -> Mapping[int, ServicePort]:
         instances = sorted(instances, key=lambda each: (each.index, each.instance_guid))
         return {
@@ -205,6 +214,7 @@ class RouteTables:
                 port.name,
                 port.container_port,
                 tuple(self._targets(service, port, instances)),
+                is_paused=port.container_port in paused,
             )
             for port in service.ports
         }

@@ -1426,6 +1426,7 @@ class Service(_message.Message):
     AUTOMATIC_HOSTNAME_FIELD_NUMBER: _builtins.int
     DNS_MODE_FIELD_NUMBER: _builtins.int
     IS_STOPPED_FIELD_NUMBER: _builtins.int
+    IS_RESTARTING_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     domain: _builtins.str
     virtual_address: _builtins.str
@@ -1437,6 +1438,8 @@ class Service(_message.Message):
     dns_mode: _definition_pb2.LrpDefinition.DnsMode.ValueType
     is_stopped: _builtins.bool
     """Sent only to routers. It is meant to have no instances"""
+    is_restarting: _builtins.bool
+    """Sent only to routers. An update is in progress that stops instances before it replaces them"""
     @_builtins.property
     def ports(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.PortMapping]: ...
     @_builtins.property
@@ -1465,10 +1468,11 @@ class Service(_message.Message):
         automatic_hostname: _builtins.bool | None = ...,
         dns_mode: _definition_pb2.LrpDefinition.DnsMode.ValueType = ...,
         is_stopped: _builtins.bool = ...,
+        is_restarting: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "automatic_hostname", b"automatic_hostname", "routes", b"routes", "split", b"split"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "aliases", b"aliases", "automatic_hostname", b"automatic_hostname", "dns_mode", b"dns_mode", "domain", b"domain", "instances", b"instances", "is_stopped", b"is_stopped", "name", b"name", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "routes", b"routes", "split", b"split", "virtual_address", b"virtual_address"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "aliases", b"aliases", "automatic_hostname", b"automatic_hostname", "dns_mode", b"dns_mode", "domain", b"domain", "instances", b"instances", "is_restarting", b"is_restarting", "is_stopped", b"is_stopped", "name", b"name", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "routes", b"routes", "split", b"split", "virtual_address", b"virtual_address"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__automatic_hostname: _TypeAlias = _typing.Literal["automatic_hostname"]  # noqa: Y015
     _WhichOneofArgType__automatic_hostname: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname"]  # noqa: Y015
@@ -1542,6 +1546,7 @@ class ServiceInstance(_message.Message):
     DEFINITION_REVISION_FIELD_NUMBER: _builtins.int
     LISTENING_FIELD_NUMBER: _builtins.int
     READY_REVISION_FIELD_NUMBER: _builtins.int
+    HAS_CRASHED_FIELD_NUMBER: _builtins.int
     instance_guid: _builtins.str
     state: Global___ServiceInstance.State.ValueType
     process_guid: _builtins.str
@@ -1554,12 +1559,15 @@ class ServiceInstance(_message.Message):
     """The container's own address"""
     cell_id: _builtins.str
     stopping: _builtins.bool
+    """For routers, it is false if the instance is stopped because it is unhealthy"""
     unproven: _builtins.bool
     """Its status check is starting or fails. It receives traffic only if no other instance can"""
     definition_revision: _builtins.int
     """Sent only to routers"""
     ready_revision: _builtins.int
     """See ActualLrp. Of the serving instances with one, only the highest receives connections"""
+    has_crashed: _builtins.bool
+    """Sent only to routers, with GONE and `process_guid`"""
     @_builtins.property
     def ports(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.MappedPort]: ...
     @_builtins.property
@@ -1581,10 +1589,11 @@ class ServiceInstance(_message.Message):
         definition_revision: _builtins.int = ...,
         listening: _record_pb2.Listening | None = ...,
         ready_revision: _builtins.int = ...,
+        has_crashed: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["listening", b"listening"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "cell_id", b"cell_id", "container_address", b"container_address", "definition_revision", b"definition_revision", "index", b"index", "instance_guid", b"instance_guid", "listening", b"listening", "ports", b"ports", "process_guid", b"process_guid", "ready_revision", b"ready_revision", "state", b"state", "stopping", b"stopping", "suspect", b"suspect", "unproven", b"unproven"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "cell_id", b"cell_id", "container_address", b"container_address", "definition_revision", b"definition_revision", "has_crashed", b"has_crashed", "index", b"index", "instance_guid", b"instance_guid", "listening", b"listening", "ports", b"ports", "process_guid", b"process_guid", "ready_revision", b"ready_revision", "state", b"state", "stopping", b"stopping", "suspect", b"suspect", "unproven", b"unproven"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -26,12 +26,14 @@ class DirectoryChanges:
     instances_of: set[str] = field(default_factory=set)  # process guids
     tasks: set[str] = field(default_factory=set)
     maintenance: set[str] = field(default_factory=set)  # domains
+    crashes: set[str] = field(default_factory=set)  # process guids; only for routers
 
     def add(self, other: "DirectoryChanges") -> None:
         self.services |= other.services
         self.instances_of |= other.instances_of
         self.tasks |= other.tasks
         self.maintenance |= other.maintenance
+        self.crashes |= other.crashes
 
 
 class ChangeReader:
@@ -67,6 +69,7 @@ class _Update:
     peers: dict[str, NetworkPeer | None] = field(default_factory=dict)
     maintenance: dict[str, list[RouteMaintenance] | None] = field(default_factory=dict)
     confined: dict[str, bool | None] = field(default_factory=dict)
+    crashes: set[str] = field(default_factory=set)
     policy: NetworkPolicy | None = None
     served: frozenset[str] | None = None
     is_private_by_default: bool | None = None
@@ -165,6 +168,7 @@ class ServiceDirectory:
             row = None if instance.state == ServiceInstance.GONE else instance
             # Compared now, so that the last reply of a snapshot does not compare all instances.
             update.instances[guid] = known if known == row else row
+        update.crashes.update(each.process_guid for each in reply.instances if each.has_crashed)
         for task in reply.tasks:
             update.tasks[task.task_guid] = task if task.container_address else None
         for peer in reply.peers:
@@ -188,6 +192,7 @@ class ServiceDirectory:
             set(self._store_instances(update.instances)),
             {guid for guid, _, _ in _store(self.tasks, update.tasks)},
             {domain for domain, _, _ in _store(self.maintenance, update.maintenance)},
+            update.crashes,
         )
         changes.maintenance.update(key for key, _, _ in _store(self.confined, update.confined))
         self._store_peers(update.peers)

@@ -17,6 +17,7 @@ _TEXTS = {
     "idle_timeout": "the instance sent no data in time",
     "instance_removed": "the instance was removed during the request",
     "queue_timeout": "no instance became available in time",
+    "queue_full": "too many requests were waiting for the restart of the instance",
     "bad_request": "the request is invalid, or its headers are too large",
     "client_timeout": "the client sent or read no data in time",
     "client_closed": "the client closed the connection",

@@ -6,6 +6,7 @@ without belongs in `OPTIONAL_LINES`.
 """
 
 import re
+from dataclasses import replace
 
 from diegod.cellruntime.services.proxying import MapFiles, ProxyListeners, ProxyStateBuilder
 from diegod.contracts.routes import (
@@ -55,7 +56,7 @@ DIRECTIVES = {
     *("balance hdr", "hash-type consistent", "use-server", "http-response add-header"),
     *("compression algo gzip", "compression type", "http-reuse always", "option http-keep-alive"),
     *("http-request set-path", "http-request deny", "http-request wait-for-body"),
-    "http-response set-var",
+    *("http-response set-var", "lua-load", "http-request lua.hold"),
     *("http-after-response set-header", "http-after-response del-header"),
 }
 CONVERTERS = {"bytes", "concat", "field", "json", "lower", "map_beg", "map_str", "regsub", "strcmp"}
@@ -103,6 +104,7 @@ def generated_lines() -> list[str]:
     listeners = Listeners(
         "127.0.0.1", 80, 443, True, ("127.0.0.0/8",), passthrough_port=443, has_access_log=True
     )
+    listeners = replace(listeners, has_lua=True)
     states: list[ProxyState] = [
         router_proxy(routes, listeners, {port_name(web): 0}, 1, "/map").state,
         ProxyStateBuilder(MapFiles("/a", "/b"), str).state(

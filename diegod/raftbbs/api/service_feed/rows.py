@@ -9,8 +9,9 @@ from diegod.internal.v1.ring_pb2 import (
 )
 from diegod.models.lifecycle.instance_counts import wants_no_instances
 from diegod.models.lifecycle.instance_health import passes_status_check
+from diegod.models.lifecycle.retirement import starts_first
 from diegod.models.network.traffic_split import split_of
-from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, NetworkNode, Task
+from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, NetworkNode, Rollout, Task
 
 ROWS_PER_REPLY = 2000
 
@@ -28,6 +29,8 @@ def add_proxy_rows(reply: WatchServicesReply, change: Change) -> None:
         if desired.ports and not is_removed:
             service = _service(desired)
             service.is_stopped = wants_no_instances(desired)
+            is_updating = desired.rollout.state == Rollout.ROLLING and desired.version > 1
+            service.is_restarting = is_updating and not starts_first(desired)
             if desired.HasField("routes"):
                 service.routes.CopyFrom(desired.routes)
             if (split := split_of(desired)) is not None:
@@ -37,11 +40,15 @@ def add_proxy_rows(reply: WatchServicesReply, change: Change) -> None:
             reply.services.add(process_guid=desired.process_guid)
     elif change.HasField("actual_lrp"):
         actual = change.actual_lrp
-        if is_removed or actual.state == ActualLrp.CRASHED:
+        if is_removed:
             reply.instances.add(instance_guid=actual.instance_guid)
+        elif actual.state == ActualLrp.CRASHED:
+            guid, service_guid = actual.instance_guid, actual.process_guid
+            reply.instances.add(instance_guid=guid, process_guid=service_guid, has_crashed=True)
         elif actual.state == ActualLrp.RUNNING and actual.net_info.ports:
             instance = _instance(actual)
             instance.definition_revision = actual.definition_revision
+            instance.stopping = actual.stopping and not actual.unhealthy_reason
             reply.instances.append(instance)
     elif change.HasField("domain"):
         row = change.domain
