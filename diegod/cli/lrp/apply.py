@@ -93,6 +93,7 @@ async def run(
                 raise CliError("nothing was stored")
         revision = before.provenance.revision or None
         stored = [await store(session, client, definition, at=revision, cause="diegod lrp run")]
+        flags.update_policy.report_ignored(definition, session)
         try:
             await wait_and_print(session, client, stored, detach=detach)
         except DeployError as error:
@@ -170,4 +171,5 @@ async def update(
         stored = await store(
             session, client, new, at=revision, cause="diegod lrp update", removes_routes=True
         )
+        flags.update_policy.report_ignored(new, session)
         await wait_and_print(session, client, [stored], detach=detach)

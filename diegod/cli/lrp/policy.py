@@ -8,6 +8,9 @@ import typer
 
 from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.session import Session
+from diegod.models.definitions.rows import lrp_row
+from diegod.models.lifecycle.retirement import ignored_start_first
 from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
 
 
@@ -68,7 +71,8 @@ class UpdatePolicyFlags:
             "--order",
             metavar="ORDER",
             help="Rolling update order: start-first (default) starts the new instance before it "
-            "stops the old one; stop-first stops the old one first.",
+            "stops the old one, unless it writes to a volume or has a fixed host port; stop-first "
+            "stops the old one first.",
         ),
     ] = ""
     on_failure: Annotated[
@@ -87,6 +91,12 @@ class UpdatePolicyFlags:
             "one instance is ready. Use it for a primary with standbys (default: off).",
         ),
     ] = None
+
+    def report_ignored(self, definition: LrpDefinition, session: Session) -> None:
+        """The definition must be valid."""
+        is_asked = self.order and definition.update.order == UpdatePolicy.START_FIRST
+        if is_asked and (note := ignored_start_first(lrp_row(definition))):
+            session.say(f"note: --order start-first {note}")
 
     def apply(self, definition: LrpDefinition) -> None:
         policy = definition.update

@@ -17,12 +17,13 @@ from diegod.deploy.apps.urls import (
     route_urls,
 )
 from diegod.models.lifecycle.apps import lrp_name
+from diegod.models.lifecycle.retirement import ignored_start_first
 from diegod.models.network.exposure import has_automatic_hostname
 from diegod.models.network.workload_names import name_of
 from diegod.specs.apps.procfile import WEB
 from diegod.specs.apps.web_routes import AppIngress, redirect_to_https
 from diegod.specs.json_form import json_form
-from diegod.v1.definition_pb2 import HttpRoute
+from diegod.v1.definition_pb2 import HttpRoute, UpdatePolicy
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import DesiredLrp
 
@@ -49,7 +50,9 @@ class DeployedApp:
 
 async def finish_deployment(app: LockedApp) -> DeployedApp:
     release = app.require_release()
-    web = (await app.lrps()).get(lrp_name(app.name, WEB))
+    lrps = await app.lrps()
+    _report_ignored_orders(app, lrps)
+    web = lrps.get(lrp_name(app.name, WEB))
     urls = await served_urls(app, web) if web and web.ports else []
     expires_at = json_form(app.lock.app)["expires_at"]
     app.step(f"Release {release.number} of {app.name} is deployed")
@@ -60,6 +63,14 @@ async def finish_deployment(app: LockedApp) -> DeployedApp:
     return DeployedApp(
         app.name, app.domain, release.number, release.image, urls, expires_at, status
     )
+
+
+def _report_ignored_orders(app: LockedApp, lrps: Mapping[str, DesiredLrp]) -> None:
+    for each in app.require_release().config.processes:
+        lrp = lrps.get(lrp_name(app.name, each.type))
+        is_asked = each.HasField("update_order") and each.update_order == UpdatePolicy.START_FIRST
+        if is_asked and lrp and (note := ignored_start_first(lrp)):
+            app.detail(f"note: `update-order: start-first` of {each.type} {note}")
 
 
 async def report_start_page(app: LockedApp, lrp: DesiredLrp | None, url: str = "") -> int | None:

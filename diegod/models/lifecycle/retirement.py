@@ -51,19 +51,28 @@ def is_wanted(desired: DesiredLrp | None, index: int) -> bool:
 
 
 def starts_first(desired: DesiredLrp) -> bool:
-    """Return whether an instance and its replacement may run at the same time.
+    """Return whether an instance and its replacement may run at the same time."""
+    return desired.update.order == UpdatePolicy.START_FIRST and not why_exclusive(desired)
 
-    A global LRP never has two instances on one cell, and a replacement may need the host port of
-    the old instance.
-    """
-    update = desired.update
-    is_rolling = update.strategy == UpdatePolicy.ROLLING and desired.mode != LrpDefinition.GLOBAL
+
+def why_exclusive(desired: DesiredLrp) -> str:
+    """Return why an old instance must stop first whatever the update order, or ""."""
     needs = desired.needs
-    shares_ports = (
-        needs.host_ports or needs.published_ports or needs.host_network or needs.network_of
-    )
-    is_exclusive = writes_volume(desired) or bool(shares_ports)
-    return is_rolling and update.order == UpdatePolicy.START_FIRST and not is_exclusive
+    if desired.update.strategy != UpdatePolicy.ROLLING:
+        return "the strategy is RECREATE"
+    if desired.mode == LrpDefinition.GLOBAL:
+        return "a cell runs only one instance of a global service"
+    if writes_volume(desired):
+        return "an instance and its replacement must not write to the same volume"
+    if needs.host_ports or needs.published_ports or needs.host_network or needs.network_of:
+        return "the replacement needs the ports of the old instance"
+    return ""
+
+
+def ignored_start_first(desired: DesiredLrp) -> str:
+    """Return the note for a user who has specified the order start-first, or "" if it applies."""
+    why = why_exclusive(desired)
+    return why and f"has no effect: each old instance stops first, because {why}"
 
 
 def writes_volume(desired: DesiredLrp | ActualLrp) -> bool:

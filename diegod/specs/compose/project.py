@@ -33,7 +33,7 @@ from diegod.specs.compose.networking.network_modes import NETWORK_MODE_FIELDS, a
 from diegod.specs.compose.networking.ports import NETWORK_FIELDS, add_exposed_ports
 from diegod.specs.compose.networking.unreachable_hosts import report_unreachable_hosts
 from diegod.specs.compose.program import PROGRAM_FIELDS
-from diegod.specs.compose.resources import RESOURCE_FIELDS
+from diegod.specs.compose.resources import RESOURCE_FIELDS, report_ignored_order
 from diegod.specs.compose.restarts import RESTART_FIELDS, prevent_repeated_runs, set_default_restart
 from diegod.specs.compose.service import (
     ComposeService,
@@ -165,6 +165,8 @@ class _Project:
         dependencies = order.dependencies(services)
         for each in services.values():
             self._admit(each)
+            if not self._log.refuses(each.path):
+                report_ignored_order(each)
             report_nested_keys(each.fields, SERVICE, each.path, "", self._log)
         for kind in ("volumes", "secrets", "configs", "networks"):
             declared = getattr(self._around, kind)

@@ -3,6 +3,8 @@
 from collections.abc import Callable
 
 from diegod.models import limits
+from diegod.models.definitions.rows import lrp_row
+from diegod.models.lifecycle.retirement import ignored_start_first
 from diegod.specs.compose import memory
 from diegod.specs.compose.files import values
 from diegod.specs.compose.files.parts import (
@@ -160,6 +162,14 @@ def _order(service: ComposeService, part: ComposePart, path: str) -> None:
         raise ComposeError(f'"{given}" is not one of start-first, stop-first', part.place)
     order = UpdatePolicy.STOP_FIRST if given == "stop-first" else UpdatePolicy.START_FIRST
     service.definition.update.order = order
+    service.start_first = (part, path) if order == UpdatePolicy.START_FIRST else None
+
+
+def report_ignored_order(service: ComposeService) -> None:
+    """Call this when the service's mounts and network mode are final."""
+    lrp, given = service.definition, service.start_first
+    if given and isinstance(lrp, LrpDefinition) and (note := ignored_start_first(lrp_row(lrp))):
+        service.left_out(*given, note)
 
 
 def _failure_action(service: ComposeService, part: ComposePart, path: str) -> None:

@@ -96,6 +96,7 @@ class ComposeService:
     #: It must run on one machine with the project's other such services, to meet them at localhost.
     shares_localhost: bool = False
     docker_use: DockerUse = DockerUse.NONE
+    start_first: tuple[ComposePart, str] | None = None  # the value and path of that update order
 
     @property
     def path(self) -> str:

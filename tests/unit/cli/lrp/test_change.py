@@ -149,6 +149,15 @@ def test_update_changes_the_command_and_order_and_removes_a_variable(
     assert not definition.environment_variables
 
 
+def test_update_reports_an_order_that_has_no_effect(web: FakeCluster, run: Run) -> None:
+    row = an_lrp_row(instances=1)
+    row.definition.volume_mounts.add(volume="uploads", path="/uploads")
+    web.calls["LrpService/Get"] = GetLrpReply(desired_lrp=row)
+    assert "no effect" not in run("lrp", "update", "--detach", "web", "-e", "A=1").err
+    done = run("lrp", "update", "--detach", "web", "--order", "start-first")
+    assert (done.status, "--order start-first has no effect" in done.err) == (0, True)
+
+
 def test_update_rejects_an_invalid_order_or_an_unknown_variable(web: FakeCluster, run: Run) -> None:
     wrong = run("lrp", "update", "web", "--order", "sideways")
     assert (wrong.status, wrong.err) == (

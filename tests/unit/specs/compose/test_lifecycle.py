@@ -57,6 +57,16 @@ def test_a_failed_run_does_not_repeat_the_previous_version(
     assert made(tmp_path, f"{more}\n    restart: 'no'").update.on_failure == on_failure
 
 
+@pytest.mark.parametrize(("mount", "is_ignored"), [("data:/data", True), ("data:/data:ro", False)])
+def test_an_update_order_without_effect_is_reported(
+    tmp_path: Path, mount: str, is_ignored: bool
+) -> None:
+    web = f"{{image: a, deploy: {{update_config: {{order: start-first}}}}, volumes: ['{mount}']}}"
+    found = project(tmp_path, f"services: {{web: {web}}}\nvolumes: {{data: {{}}}}")
+    paths = [each.split(":")[0] for each in told(found, Conversion.LEFT_OUT)]
+    assert paths == ["1 services.web.deploy.update_config.order"] * is_ignored
+
+
 @pytest.mark.parametrize(
     ("fields", "reserved_mb", "limit_mb"),
     [
