@@ -30,8 +30,11 @@ _VIEW: RecordView[AppSummary] = RecordView([], name=lambda row: row.app.name, fo
 async def restart(session: Session, name: AppArgument = "", process: ProcessOption = "") -> None:
     """Replace an app's instances without downtime.
 
-    The new instances get the current values of secrets. If they fail, the old ones continue to
-    serve. No release is created, and the release command does not run.
+    The new instances get the current values of secrets. No release is created, and the release
+    command does not run.
+
+    The old instances serve until the new ones are ready. With a volume, an old instance stops
+    first, and the router holds its requests meanwhile.
 
     Examples:
         # Apply a changed secret

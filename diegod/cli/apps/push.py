@@ -80,7 +80,7 @@ async def push(
 
     Uploads the directory, builds an image on the cluster, runs the Procfile's release command, and
     replaces the app's instances without downtime. It then prints the app's URL. If a step fails,
-    the previous release continues to serve.
+    the app stays on the previous release.
 
     Python, Node.js, Go, Java, Ruby, PHP, Rust, static sites and Dockerfiles are detected. Later
     pushes retain the builder, variables, secrets, databases, volumes, sizes, routes and build
