@@ -73,7 +73,7 @@ def _hide(message: Any, field: FieldDescriptor, value: Any) -> None:
     if not _is_map(field):
         message.ClearField(field.name)
         return
-    for key in value:
+    for key in [*value]:  # an assignment can move the entries of a protobuf map
         value[key] = HIDDEN if isinstance(value[key], str) else HIDDEN.encode()
 
 

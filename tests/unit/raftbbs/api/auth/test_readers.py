@@ -3,8 +3,8 @@
 import pytest
 
 from diegod.models.databases.servers import runs_server, tools_version
-from diegod.raftbbs.api.auth.redaction import without_secrets
-from diegod.v1.app_pb2 import Release
+from diegod.raftbbs.api.auth.redaction import HIDDEN, without_secrets
+from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 from diegod.v1.record_pb2 import ActualLrp, Change, Task, Transition
@@ -105,3 +105,10 @@ async def test_the_cell_decides_whether_a_former_instance_was_a_database(tmp_pat
         shown = await lines(BLOG)
         assert (sum(x.endswith(b"row") for x in shown), shown[-1]) == (rows, b"removed")
         assert sum(x.endswith(b"row") for x in await lines(EVERY)) == 3
+
+
+def test_every_value_of_a_map_is_hidden():
+    for count in range(1, 60):
+        variables = {f"NAME_{count}_{each}": "hush" for each in range(count)}
+        shown = without_secrets(AppConfig(environment_variables=variables)).environment_variables
+        assert {*shown.values()} == {HIDDEN}
