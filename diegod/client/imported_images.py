@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from diegod.client.interfaces import Cluster
-from diegod.models.definitions.built_images import DOMAIN_ANNOTATION, built_rootfs
+from diegod.models.definitions.built_images import DOMAIN_ANNOTATION, built_reference, built_rootfs
 from diegod.models.errors import DomainError, Reason
 from diegod.models.validation.defaults import IMAGE_COPIES
 from diegod.rpc.methods.resources import ImportedImageApi
@@ -102,6 +102,19 @@ class ImportedImages:
         await ImportedImageApi.KEEP.call(self._cluster, request, self._timeout_s)
         config = json.loads(b"".join(image.parts[fields["config"]["digest"]]()))
         return built_rootfs(domain, app, str(config.get("architecture") or ""), image.digest)
+
+    async def copy_built(self, rootfs: str, domain: str, app: str, cause: str = "") -> str:
+        """Give another domain a built image with the same layers, and return its rootfs.
+
+        The caller must operate both domains. A rootfs that is not a built image is returned as is.
+        """
+        if (image := built_reference(rootfs)) is None:
+            return rootfs
+        request = api.CopyImageRequest(
+            request_id=self._ids.new_id(), digest=image.digest, domain=domain, app=app, cause=cause
+        )
+        reply = await ImportedImageApi.COPY.call(self._cluster, request, self._timeout_s)
+        return built_rootfs(domain, app, image.tag, reply.image.digest)
 
     async def wait_for_copies(self, rootfs: str) -> api.ImportedImage:
         """Wait until two cells store an image, or all cells that can, and return its record.

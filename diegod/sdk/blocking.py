@@ -185,6 +185,7 @@ class SyncCluster(_Blocking[AsyncCluster]):
     compose_up = _blocking(AsyncCluster.compose_up)
     compose_down = _blocking(AsyncCluster.compose_down)
     push = _blocking(AsyncCluster.push)
+    promote = _blocking(AsyncCluster.promote)
     rollback = _blocking(AsyncCluster.rollback)
     app_env = _blocking(AsyncCluster.app_env)
     app_scale = _blocking(AsyncCluster.app_scale)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from diegod.deploy.apps.changes import roll_back
 from diegod.deploy.apps.manifest_file import ManifestOptions
+from diegod.deploy.apps.promoting import promote_app
 from diegod.deploy.apps.pushing import PushOptions, push_app
 from diegod.deploy.apps.result import DeployedApp
 from diegod.deploy.apps.targets import push_targets
@@ -163,6 +164,20 @@ class Deployments:
                 allow_5xx=allow_5xx,
             )
             return await push_app(caller, caller.connected, target, options)
+
+    async def promote(
+        self, source: str, target: str, *, release_command: bool = True, allow_5xx: bool = False
+    ) -> DeployedApp:
+        """Release the image of `source` for `target`, without a build. Each is [DOMAIN/]APP."""
+        with self._caller.deploying() as caller:
+            return await promote_app(
+                caller,
+                caller.connected,
+                source,
+                target,
+                with_release_command=release_command,
+                allow_5xx=allow_5xx,
+            )
 
     async def rollback(self, app: str, *, to: int | None = None) -> DeployedApp:
         """Deploy an earlier release of an app again. The default is the one that served last."""

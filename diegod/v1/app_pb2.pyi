@@ -66,6 +66,7 @@ class Release(_message.Message):
     COMMIT_FIELD_NUMBER: _builtins.int
     DATABASE_MOMENTS_FIELD_NUMBER: _builtins.int
     RUNS_RELEASE_COMMAND_FIELD_NUMBER: _builtins.int
+    SOURCE_FIELD_NUMBER: _builtins.int
     app: _builtins.str
     domain: _builtins.str
     number: _builtins.int
@@ -110,6 +111,10 @@ class Release(_message.Message):
     def database_moments(self) -> _containers.RepeatedCompositeFieldContainer[Global___DatabaseMoment]:
         """The databases that its release command could change"""
 
+    @_builtins.property
+    def source(self) -> Global___ReleaseSource:
+        """Unset before cluster format 8, and if the release would be too large"""
+
     def __init__(
         self,
         *,
@@ -132,14 +137,161 @@ class Release(_message.Message):
         commit: Global___GitCommit | None = ...,
         database_moments: _abc.Iterable[Global___DatabaseMoment] | None = ...,
         runs_release_command: _builtins.bool = ...,
+        source: Global___ReleaseSource | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["commit", b"commit", "config", b"config", "created_at", b"created_at", "rollout_check", b"rollout_check"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["commit", b"commit", "config", b"config", "created_at", b"created_at", "rollout_check", b"rollout_check", "source", b"source"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "builder", b"builder", "by", b"by", "changed_in_place", b"changed_in_place", "commit", b"commit", "config", b"config", "created_at", b"created_at", "database_moments", b"database_moments", "description", b"description", "domain", b"domain", "failure_reason", b"failure_reason", "image", b"image", "number", b"number", "request_id", b"request_id", "rollback_of", b"rollback_of", "rollout_check", b"rollout_check", "runs_release_command", b"runs_release_command", "source_ids", b"source_ids", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "builder", b"builder", "by", b"by", "changed_in_place", b"changed_in_place", "commit", b"commit", "config", b"config", "created_at", b"created_at", "database_moments", b"database_moments", "description", b"description", "domain", b"domain", "failure_reason", b"failure_reason", "image", b"image", "number", b"number", "request_id", b"request_id", "rollback_of", b"rollback_of", "rollout_check", b"rollout_check", "runs_release_command", b"runs_release_command", "source", b"source", "source_ids", b"source_ids", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___Release: _TypeAlias = Release  # noqa: Y015
+
+@_typing.final
+class ReleaseSource(_message.Message):
+    """What a promotion needs to release the same image for another app, without the source directory."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class CommandsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    DESCRIPTION_FIELD_NUMBER: _builtins.int
+    COMMANDS_FIELD_NUMBER: _builtins.int
+    BUILD_FIELD_NUMBER: _builtins.int
+    MANIFEST_FIELD_NUMBER: _builtins.int
+    description: _builtins.str
+    """That of the push that made the image"""
+    @_builtins.property
+    def commands(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """Those of the Procfile or the builder, by process type"""
+
+    @_builtins.property
+    def build(self) -> Global___BuildConfig:
+        """The settings that the image was built with. It includes the browser variables"""
+
+    @_builtins.property
+    def manifest(self) -> Global___ManifestFile:
+        """Unset: unknown"""
+
+    def __init__(
+        self,
+        *,
+        description: _builtins.str = ...,
+        commands: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        build: Global___BuildConfig | None = ...,
+        manifest: Global___ManifestFile | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "manifest", b"manifest"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "commands", b"commands", "description", b"description", "manifest", b"manifest"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReleaseSource: _TypeAlias = ReleaseSource  # noqa: Y015
+
+@_typing.final
+class ManifestFile(_message.Message):
+    """The manifest of a push, before it was adapted to the app."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class VariablesEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    @_typing.final
+    class ErrorPagesEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    NAME_FIELD_NUMBER: _builtins.int
+    TEXT_FIELD_NUMBER: _builtins.int
+    VARIABLES_FIELD_NUMBER: _builtins.int
+    ERROR_PAGES_FIELD_NUMBER: _builtins.int
+    IS_NAMED_FIELD_NUMBER: _builtins.int
+    APP_PATH_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    """Relative to the pushed directory. Empty: the default. "-": --no-manifest"""
+    text: _builtins.str
+    """Empty: the directory has no manifest"""
+    is_named: _builtins.bool
+    """The push had --name"""
+    app_path: _builtins.str
+    """The `path` of the app's entry"""
+    @_builtins.property
+    def variables(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """The values of its ((variables))"""
+
+    @_builtins.property
+    def error_pages(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """The files that it refers to, by name"""
+
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        text: _builtins.str = ...,
+        variables: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        error_pages: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        is_named: _builtins.bool = ...,
+        app_path: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app_path", b"app_path", "error_pages", b"error_pages", "is_named", b"is_named", "name", b"name", "text", b"text", "variables", b"variables"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ManifestFile: _TypeAlias = ManifestFile  # noqa: Y015
 
 @_typing.final
 class DatabaseMoment(_message.Message):

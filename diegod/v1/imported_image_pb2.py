@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1e\x64iegod/v1/imported_image.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"W\n\x10SendImageRequest\x12\x12\n\x08manifest\x18\x01 \x01(\x0cH\x00\x12\x0e\n\x04\x64\x61ta\x18\x02 \x01(\x0cH\x00\x12\x19\n\x11preferred_cell_id\x18\x03 \x01(\tB\x04\n\x02of\"D\n\x0eSendImageReply\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x0f\n\x07missing\x18\x02 \x03(\t\x12\x10\n\x08\x63omplete\x18\x03 \x01(\x08\"\xa1\x01\n\x10KeepImageRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06\x64igest\x18\x03 \x01(\t\x12\x0c\n\x04size\x18\x04 \x01(\x04\x12\x0f\n\x07\x63\x65ll_id\x18\x05 \x01(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\x12\x0e\n\x06\x64omain\x18\x07 \x01(\t\x12\x10\n\x08is_layer\x18\x08 \x01(\x08\x12\x0b\n\x03\x61pp\x18\t \x01(\t\"9\n\x0eKeepImageReply\x12\'\n\x05image\x18\x01 \x01(\x0b\x32\x18.diegod.v1.ImportedImage\"?\n\x19ListImportedImagesRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\x12\x13\n\x0bwith_layers\x18\x02 \x01(\x08\"y\n\x17ListImportedImagesReply\x12(\n\x06images\x18\x01 \x03(\x0b\x32\x18.diegod.v1.ImportedImage\x12%\n\x05\x63\x65lls\x18\x02 \x03(\x0b\x32\x16.diegod.v1.ImageHolder\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\"E\n\x12RemoveImageRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"$\n\x10RemoveImageReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"\xe5\x01\n\rImportedImage\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\r\n\x05names\x18\x02 \x03(\t\x12\x0c\n\x04size\x18\x03 \x01(\x04\x12\x10\n\x08\x63\x65ll_ids\x18\x04 \x03(\t\x12)\n\x05since\x18\x05 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x06 \x01(\t\x12%\n\x06owners\x18\x07 \x03(\x0b\x32\x15.diegod.v1.ImageOwner\x12\x14\n\x0clayer_domain\x18\x08 \x01(\t\x12\x14\n\x0c\x62uilt_domain\x18\t \x01(\t\x12\x0b\n\x03\x61pp\x18\n \x01(\t\"+\n\nImageOwner\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07\x64omains\x18\x02 \x03(\t\"@\n\x0bImageHolder\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x0f\n\x07leaving\x18\x03 \x01(\x08\x32\xb2\x02\n\x14ImportedImageService\x12\x42\n\x04Send\x12\x1b.diegod.v1.SendImageRequest\x1a\x19.diegod.v1.SendImageReply(\x01\x30\x01\x12>\n\x04Keep\x12\x1b.diegod.v1.KeepImageRequest\x1a\x19.diegod.v1.KeepImageReply\x12P\n\x04List\x12$.diegod.v1.ListImportedImagesRequest\x1a\".diegod.v1.ListImportedImagesReply\x12\x44\n\x06Remove\x12\x1d.diegod.v1.RemoveImageRequest\x1a\x1b.diegod.v1.RemoveImageReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1e\x64iegod/v1/imported_image.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"W\n\x10SendImageRequest\x12\x12\n\x08manifest\x18\x01 \x01(\x0cH\x00\x12\x0e\n\x04\x64\x61ta\x18\x02 \x01(\x0cH\x00\x12\x19\n\x11preferred_cell_id\x18\x03 \x01(\tB\x04\n\x02of\"D\n\x0eSendImageReply\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x0f\n\x07missing\x18\x02 \x03(\t\x12\x10\n\x08\x63omplete\x18\x03 \x01(\x08\"\xa1\x01\n\x10KeepImageRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06\x64igest\x18\x03 \x01(\t\x12\x0c\n\x04size\x18\x04 \x01(\x04\x12\x0f\n\x07\x63\x65ll_id\x18\x05 \x01(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\x12\x0e\n\x06\x64omain\x18\x07 \x01(\t\x12\x10\n\x08is_layer\x18\x08 \x01(\x08\x12\x0b\n\x03\x61pp\x18\t \x01(\t\"9\n\x0eKeepImageReply\x12\'\n\x05image\x18\x01 \x01(\x0b\x32\x18.diegod.v1.ImportedImage\"b\n\x10\x43opyImageRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64igest\x18\x02 \x01(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\x0b\n\x03\x61pp\x18\x04 \x01(\t\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\"?\n\x19ListImportedImagesRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\x12\x13\n\x0bwith_layers\x18\x02 \x01(\x08\"y\n\x17ListImportedImagesReply\x12(\n\x06images\x18\x01 \x03(\x0b\x32\x18.diegod.v1.ImportedImage\x12%\n\x05\x63\x65lls\x18\x02 \x03(\x0b\x32\x16.diegod.v1.ImageHolder\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\"E\n\x12RemoveImageRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"$\n\x10RemoveImageReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"\xe5\x01\n\rImportedImage\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\r\n\x05names\x18\x02 \x03(\t\x12\x0c\n\x04size\x18\x03 \x01(\x04\x12\x10\n\x08\x63\x65ll_ids\x18\x04 \x03(\t\x12)\n\x05since\x18\x05 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x06 \x01(\t\x12%\n\x06owners\x18\x07 \x03(\x0b\x32\x15.diegod.v1.ImageOwner\x12\x14\n\x0clayer_domain\x18\x08 \x01(\t\x12\x14\n\x0c\x62uilt_domain\x18\t \x01(\t\x12\x0b\n\x03\x61pp\x18\n \x01(\t\"+\n\nImageOwner\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07\x64omains\x18\x02 \x03(\t\"@\n\x0bImageHolder\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x0f\n\x07leaving\x18\x03 \x01(\x08\x32\xf2\x02\n\x14ImportedImageService\x12\x42\n\x04Send\x12\x1b.diegod.v1.SendImageRequest\x1a\x19.diegod.v1.SendImageReply(\x01\x30\x01\x12>\n\x04Keep\x12\x1b.diegod.v1.KeepImageRequest\x1a\x19.diegod.v1.KeepImageReply\x12>\n\x04\x43opy\x12\x1b.diegod.v1.CopyImageRequest\x1a\x19.diegod.v1.KeepImageReply\x12P\n\x04List\x12$.diegod.v1.ListImportedImagesRequest\x1a\".diegod.v1.ListImportedImagesReply\x12\x44\n\x06Remove\x12\x1d.diegod.v1.RemoveImageRequest\x1a\x1b.diegod.v1.RemoveImageReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -41,20 +41,22 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_KEEPIMAGEREQUEST']._serialized_end=399
   _globals['_KEEPIMAGEREPLY']._serialized_start=401
   _globals['_KEEPIMAGEREPLY']._serialized_end=458
-  _globals['_LISTIMPORTEDIMAGESREQUEST']._serialized_start=460
-  _globals['_LISTIMPORTEDIMAGESREQUEST']._serialized_end=523
-  _globals['_LISTIMPORTEDIMAGESREPLY']._serialized_start=525
-  _globals['_LISTIMPORTEDIMAGESREPLY']._serialized_end=646
-  _globals['_REMOVEIMAGEREQUEST']._serialized_start=648
-  _globals['_REMOVEIMAGEREQUEST']._serialized_end=717
-  _globals['_REMOVEIMAGEREPLY']._serialized_start=719
-  _globals['_REMOVEIMAGEREPLY']._serialized_end=755
-  _globals['_IMPORTEDIMAGE']._serialized_start=758
-  _globals['_IMPORTEDIMAGE']._serialized_end=987
-  _globals['_IMAGEOWNER']._serialized_start=989
-  _globals['_IMAGEOWNER']._serialized_end=1032
-  _globals['_IMAGEHOLDER']._serialized_start=1034
-  _globals['_IMAGEHOLDER']._serialized_end=1098
-  _globals['_IMPORTEDIMAGESERVICE']._serialized_start=1101
-  _globals['_IMPORTEDIMAGESERVICE']._serialized_end=1407
+  _globals['_COPYIMAGEREQUEST']._serialized_start=460
+  _globals['_COPYIMAGEREQUEST']._serialized_end=558
+  _globals['_LISTIMPORTEDIMAGESREQUEST']._serialized_start=560
+  _globals['_LISTIMPORTEDIMAGESREQUEST']._serialized_end=623
+  _globals['_LISTIMPORTEDIMAGESREPLY']._serialized_start=625
+  _globals['_LISTIMPORTEDIMAGESREPLY']._serialized_end=746
+  _globals['_REMOVEIMAGEREQUEST']._serialized_start=748
+  _globals['_REMOVEIMAGEREQUEST']._serialized_end=817
+  _globals['_REMOVEIMAGEREPLY']._serialized_start=819
+  _globals['_REMOVEIMAGEREPLY']._serialized_end=855
+  _globals['_IMPORTEDIMAGE']._serialized_start=858
+  _globals['_IMPORTEDIMAGE']._serialized_end=1087
+  _globals['_IMAGEOWNER']._serialized_start=1089
+  _globals['_IMAGEOWNER']._serialized_end=1132
+  _globals['_IMAGEHOLDER']._serialized_start=1134
+  _globals['_IMAGEHOLDER']._serialized_end=1198
+  _globals['_IMPORTEDIMAGESERVICE']._serialized_start=1201
+  _globals['_IMPORTEDIMAGESERVICE']._serialized_end=1571
 # @@protoc_insertion_point(module_scope)

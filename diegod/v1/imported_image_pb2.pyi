@@ -149,6 +149,40 @@ class KeepImageReply(_message.Message):
 Global___KeepImageReply: _TypeAlias = KeepImageReply  # noqa: Y015
 
 @_typing.final
+class CopyImageRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    DIGEST_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    APP_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    digest: _builtins.str
+    """Of the built image"""
+    domain: _builtins.str
+    """The domain of the copy"""
+    app: _builtins.str
+    """The app that the copy is for"""
+    cause: _builtins.str
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        digest: _builtins.str = ...,
+        domain: _builtins.str = ...,
+        app: _builtins.str = ...,
+        cause: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "cause", b"cause", "digest", b"digest", "domain", b"domain", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CopyImageRequest: _TypeAlias = CopyImageRequest  # noqa: Y015
+
+@_typing.final
 class ListImportedImagesRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

@@ -1,4 +1,4 @@
-"""Prints the result of `push`, `app env` and `app rollback`, and the plan of a dry run."""
+"""Prints the result of a command that deploys an app, and the plan of a dry run."""
 
 from collections.abc import Iterator
 from dataclasses import asdict

@@ -2,8 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import partial
-from os.path import realpath
+from os.path import realpath, relpath
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -11,6 +10,7 @@ from diegod.deploy.error_pages import read_error_page
 from diegod.models import limits
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
+from diegod.v1.app_pb2 import ManifestFile
 from diegod.world.text_files import TextError, read_text
 
 if TYPE_CHECKING:
@@ -34,11 +34,27 @@ class ManifestOptions:
         found = (directory / name for name in _NAMES if (directory / name).is_file())
         return None if self.no_manifest else self.manifest or next(found, None)
 
-    def read(self, path: Path) -> "CloudFoundryManifest":
+    def file_name(self, directory: Path) -> str:
+        """Return `ManifestFile.name`, which is the same in every checkout."""
+        name = relpath(self.manifest, directory) if self.manifest else "-" * self.no_manifest
+        return "" if name in _NAMES else name
+
+    def read(self, path: Path, record: ManifestFile | None = None) -> "CloudFoundryManifest":
+        """`record` receives everything that is needed to read the manifest again."""
         from diegod.specs.apps.manifest import read_manifest  # slow to import
 
-        read_page = partial(_read_page, path.parent)
-        return read_manifest(read_app_file(path), str(path), self.variables(), read_page)
+        file = ManifestFile() if record is None else record
+
+        def read_page(name: str) -> str:
+            file.error_pages[name] = _read_page(path.parent, name)
+            return file.error_pages[name]
+
+        text, variables = read_app_file(path), self.variables()
+        manifest = read_manifest(text, str(path), variables, read_page)
+        if manifest.applications and not manifest.errors:
+            file.text = text
+            file.variables.update({k: v for k, v in variables.items() if f"(({k}))" in text})
+        return manifest
 
     def variables(self) -> dict[str, str]:
         variables: dict[str, str] = {}

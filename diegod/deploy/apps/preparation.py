@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from diegod.builders.app_source import AppSource
@@ -40,6 +40,7 @@ from diegod.specs.apps.config import (
     AppConfigError,
     MergedConfig,
     commands_of,
+    merge_commands,
     merge_config,
 )
 from diegod.specs.apps.copy_values import retain_own_values
@@ -67,6 +68,8 @@ class PreparedPush:
     commit: str = ""  # of the checkout
     app: AppSource | None = None  # the source, with its place in the image
     gets_volumes: bool = False  # for recognised data, as in the first push of an app
+    #: Those of the Procfile or the builder, without the manifest's.
+    commands: Mapping[str, str] = field(default_factory=lambda: IMAGE_COMMAND)
 
 
 def prepare_push(
@@ -157,7 +160,8 @@ def _from_source(
             notes.append(f"The Dockerfile is not used, because the builder {builder} is selected.")
         if kept not in ("", builder):
             notes.append(f"The builder changes from {kept} to {builder}.")
-    merged = merge(plan.processes if plan else IMAGE_COMMAND, procfile)
+    detected = plan.processes if plan else IMAGE_COMMAND
+    merged = merge(detected, procfile)
     merged.config.database_variables.extend(specified.database_variables)
     notes += apply_requests(merged.config, target.name, bindings)
     if plan is not None and plan.output_directory == ".":
@@ -178,6 +182,7 @@ def _from_source(
         workspace.app if workspace else "",
         commit,
         app,
+        commands=merge_commands(detected, procfile),
     )
 
 

@@ -37,6 +37,7 @@ from diegod.specs.apps.config import commands_of, process_of
 from diegod.specs.apps.definitions import DOCKERFILE_BUILDER, has_own_image
 from diegod.specs.apps.procfile import RELEASE, WEB
 from diegod.specs.apps.profile_scripts import profile_prefix
+from diegod.specs.apps.release_source import record_source
 from diegod.v1.app_pb2 import AppConfig, GetAppReply, GitCommit, Release
 
 #: Takes the place of the image while the rest of the release is checked.
@@ -109,7 +110,7 @@ async def push_app(
         if (base := app.current or app.lock.draft_release) != current or app.has_waited:
             prepared = await prepare(base)
         ids = _source_ids(target, identity, base)  # another project may have held the lock
-        _check_web_remains(app, prepared.config, options)
+        check_web_remains(app, prepared.config, options.unset)
         if app.current is None:  # a preview expires even if its push fails
             await _set_expiry(app, options)
         await follow_moves(app, prepared.config, creates_roles=options.manages_roles)
@@ -159,13 +160,13 @@ async def _present_settings(client: Client, found: GetAppReply) -> AppConfig:
     return present
 
 
-def _check_web_remains(app: LockedApp, config: AppConfig, options: PushOptions) -> None:
+def check_web_remains(app: LockedApp, config: AppConfig, unset: Sequence[str] = ()) -> None:
     """Raise DeployError if the push would remove `web` without --unset.
 
     A Procfile replaces the detected commands, so adding a worker can drop `web` by accident.
     """
     web = process_of(app.config, WEB)
-    if web is not None and process_of(config, WEB) is None and WEB not in options.unset:
+    if web is not None and process_of(config, WEB) is None and WEB not in unset:
         raise DeployError(
             Reason.INVALID_REQUEST,
             "nothing was deployed, because this push would remove the web process. To retain it, "
@@ -206,6 +207,7 @@ async def _build_and_deploy(
     )
     if commit := options.commit:
         release.description = f"{commit.id[:7]} {commit.subject} ({commit.author})"
+    record_source(release, prepared.commands, target.manifest_file)
     deployment = Deployment(app, release, app.config, options.flags)
     definitions = await deployment.check(with_release_command=options.with_release_command)
     if options.commit:

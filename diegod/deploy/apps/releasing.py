@@ -196,6 +196,7 @@ def copy_of(release: Release, description: str) -> Release:
         description=description,
         source_ids=release.source_ids,
         commit=release.commit if release.HasField("commit") else None,
+        source=release.source if release.HasField("source") else None,
     )
 
 

@@ -16,7 +16,7 @@ from diegod.specs.apps.bindings import BindingRequest
 from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.declared_settings import all_mounts
 from diegod.specs.apps.manifest_preview import adapt_to_preview, omit_other_bindings
-from diegod.v1.app_pb2 import AppConfig
+from diegod.v1.app_pb2 import AppConfig, ManifestFile
 
 if TYPE_CHECKING:
     from diegod.specs.apps.manifest import ManifestApp
@@ -35,6 +35,7 @@ class PushTarget:
     is_renamed: bool = False  # --name is not the name in the manifest
     is_copy: bool = False  # the manifest names another app
     original: str = ""  # with another --name: the name that the app would have without it
+    manifest_file: ManifestFile | None = None  # for the release's record
 
 
 def push_targets(
@@ -46,11 +47,13 @@ def push_targets(
             Reason.INVALID_REQUEST, f"{directory} is not a directory. To name the app, use --name"
         )
     path = flags.path(directory)
-    entries = _entries(caller, path, flags) if path else []
+    file = ManifestFile(name=flags.file_name(directory), is_named=bool(name))
+    entries = _entries(caller, path, flags, file) if path else []
     if path is None or not entries:
         chosen = valid_app_name(name or directory_app_name(directory))
         original = _original(name, "", directory)
-        return [PushTarget(chosen, directory, is_named=bool(name), original=original)]
+        target = PushTarget(chosen, directory, is_named=bool(name), original=original)
+        return [replace(target, manifest_file=file)]
     if name and len(entries) > 1:
         known = ", ".join(each.name for each in entries)
         if not (entries := [each for each in entries if each.name == name]):
@@ -58,7 +61,7 @@ def push_targets(
                 Reason.INVALID_REQUEST,
                 f"--name must select one of the applications in {path}: {known}",
             )
-    targets = (_target(caller, each, name, _source_of(each, directory, path)) for each in entries)
+    targets = (entry_target(caller, x, name, _source_of(x, directory, path), file) for x in entries)
     private = tuple(filter(None, (flags.manifest, *flags.vars_file)))
     return [replace(each, private_files=private) for each in targets]
 
@@ -68,8 +71,10 @@ def _source_of(entry: "ManifestApp", directory: Path, manifest: Path) -> Path:
     return directory if entry.path == "." and not entry.image else manifest.parent / entry.path
 
 
-def _entries(caller: Caller, path: Path, flags: ManifestOptions) -> list["ManifestApp"]:
-    manifest = flags.read(path)
+def _entries(
+    caller: Caller, path: Path, flags: ManifestOptions, file: ManifestFile
+) -> list["ManifestApp"]:
+    manifest = flags.read(path, file)
     if not manifest.is_cloud_foundry:
         why = f"{path} is not a Cloud Foundry manifest, because it has no `applications`"
         if flags.manifest:
@@ -82,8 +87,12 @@ def _entries(caller: Caller, path: Path, flags: ManifestOptions) -> list["Manife
     return list(manifest.applications)
 
 
-def _target(caller: Caller, entry: "ManifestApp", name: str, directory: Path) -> PushTarget:
-    config = deepcopy(entry.config)
+def entry_target(
+    caller: Caller, entry: "ManifestApp", name: str, directory: Path, file: ManifestFile
+) -> PushTarget:
+    """Adapt an entry of the manifest `file` to `name`, the value of --name. Raises DeployError."""
+    config, file = deepcopy(entry.config), deepcopy(file)
+    file.app_path = entry.path
     chosen = valid_app_name(name or entry.name or directory_app_name(directory))
     if name and not entry.name and all_mounts(config):
         raise DeployError(
@@ -110,6 +119,7 @@ def _target(caller: Caller, entry: "ManifestApp", name: str, directory: Path) ->
         is_renamed=is_renamed,
         is_copy=is_copy,
         original=_original(name, entry.name, directory),
+        manifest_file=file,
     )
 
 

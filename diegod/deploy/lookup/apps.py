@@ -33,6 +33,22 @@ async def find_app(client: "Client", name: str) -> GetAppReply:
     )
 
 
+async def find_qualified_app(client: "Client", ref: str, hint: str = "") -> GetAppReply:
+    """Return the app [DOMAIN/]APP, or raise DeployError. `hint` applies if no name is similar."""
+    domain, _, name = ref.rpartition("/")
+    domain = domain or caller_domain(client)
+    if found := await or_none(client.apps.get(name, domain=domain)):
+        return found
+    apps = await client.apps.list()
+    other = next((f"{each.domain}/{name}" for each in apps if each.name == name), "")
+    if near := closest(name, [each.name for each in apps if each.domain == domain]):
+        other = other or ref.removesuffix(name) + near
+    hint = f'Did you mean "{other}"?' if other else hint or "See diegod app ls"
+    raise DeployError(
+        Reason.RESOURCE_NOT_FOUND, f'app "{name}" not found in domain {domain}. {hint}'
+    )
+
+
 def usable_release(found: GetAppReply) -> Release:
     """Return the current release, or else the last attempt of a first push. It can be empty."""
     return found.current_release if found.app.current_release else found.draft_release

@@ -140,6 +140,10 @@ class ImportedImageApi:
         "diegod.v1.ImportedImageService/Keep", imported_image_pb2.KeepImageRequest,
         imported_image_pb2.KeepImageReply, UserAccess.ANY_OPERATOR,
     )  # fmt: skip
+    COPY = write_method(
+        "diegod.v1.ImportedImageService/Copy", imported_image_pb2.CopyImageRequest,
+        imported_image_pb2.KeepImageReply, UserAccess.DOMAIN_OPERATOR,
+    )  # fmt: skip
     LIST = Method(
         "diegod.v1.ImportedImageService/List", imported_image_pb2.ListImportedImagesRequest,
         imported_image_pb2.ListImportedImagesReply, CLIENTS | ROLES, 10.0,

@@ -93,7 +93,7 @@ def merge_config(
     layers = (manifest or AppConfig(), flags)
     for layer in (previous, *layers):
         _merge_routes(config, layer)
-    commands = _commands(detected, procfile, layers)
+    commands = merge_commands(detected, procfile, layers)
     config.release_command = commands.pop(RELEASE, "")
     if not commands:
         raise AppConfigError(
@@ -222,8 +222,8 @@ def _merge_routes(config: AppConfig, layer: AppConfig) -> None:
         config.no_route = True
 
 
-def _commands(
-    detected: Mapping[str, str], procfile: Procfile | None, layers: tuple[AppConfig, ...]
+def merge_commands(
+    detected: Mapping[str, str], procfile: Procfile | None, layers: tuple[AppConfig, ...] = ()
 ) -> dict[str, str]:
     commands = dict(procfile.processes if procfile and procfile.processes else detected)
     if procfile and procfile.release_command:

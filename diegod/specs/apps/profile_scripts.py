@@ -21,6 +21,11 @@ def add_profile_scripts(config: AppConfig, paths: Collection[str]) -> None:
         config.release_command = prefix + config.release_command
 
 
+def profile_scripts(config: AppConfig) -> list[str]:
+    """Return the paths of the scripts that `add_profile_scripts` has added."""
+    return re.findall(r"/app/(\S+); ", profile_prefix(config))
+
+
 def profile_prefix(config: AppConfig) -> str:
     """Return what `add_profile_scripts` has put before each command."""
     match = _PREFIX.match(config.processes[0].command if config.processes else "")

@@ -14,6 +14,7 @@ from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.validation import field_rules as rules
 from diegod.raftbbs.api.auth.permissions import require_domains
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
+from diegod.raftbbs.api.resources.domain_copies import copy_to_domain
 from diegod.raftbbs.api.resources.unused_images import unused_digests
 from diegod.raftbbs.change_detector import ChangeDetector
 from diegod.raftbbs.store.state import StateView
@@ -42,6 +43,7 @@ class ImportedImageService:
         return {
             SEND: self.send,
             f"{_SERVICE}/Keep": self.keep,
+            f"{_SERVICE}/Copy": self.copy,
             f"{_SERVICE}/List": self.list,
             f"{_SERVICE}/Remove": self.remove,
         }
@@ -88,6 +90,25 @@ class ImportedImageService:
         with self._handle.state() as state:
             kept = state.imported_image(request.digest)
         return api.KeepImageReply(image=kept)
+
+    async def copy(self, request: api.CopyImageRequest, caller: Principal) -> api.KeepImageReply:
+        """`Permissions` has checked the new domain, and this checks that of the image."""
+        domain, app, digest = request.domain, request.app, request.digest
+        problems = [*rules.required("domain", domain), *rules.domain("domain", domain)]
+        if problems := [*problems, *rules.required("app", app), *rules.guid("app", app)]:
+            raise invalid(problems)
+        await self._handle.read(stale=False)
+        with self._handle.state() as state:
+            image = state.imported_image(digest) if is_digest(digest) else None
+            cells = _eligible_cells(state)
+        if image is None or not image.built_domain:
+            raise DomainError(Reason.RESOURCE_NOT_FOUND, "the cluster has no such built image")
+        self._require_domain(caller, image.built_domain)
+        copy = await copy_to_domain(self._dialer, image, cells, domain)
+        copy.app = app
+        await self._handle.write(caller, request, c.Command(keep_image=c.KeepImage(image=copy)))
+        with self._handle.state() as state:
+            return api.KeepImageReply(image=state.imported_image(copy.digest))
 
     async def list(
         self, request: api.ListImportedImagesRequest, caller: Principal

@@ -32,6 +32,7 @@ from diegod.raftbbs.api.workloads.lrps import latest_definition
 from diegod.raftbbs.api.workloads.schedules import fill_outcome
 from diegod.raftbbs.core.apps import records
 from diegod.raftbbs.core.apps.schedules import schedules_of
+from diegod.raftbbs.core.formats import FORMAT_8
 from diegod.raftbbs.core.tasks.rows import shortened
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
@@ -133,6 +134,11 @@ class AppService:
             app = _existing(state, **key)
             _inherit(state, app, release.config, replace=request.replace_settings)
         _reject([*rules.required("request_id", request.request_id), *release_problems(release)])
+        # For 0.6 only: the format check, because its members store unknown fields differently.
+        if given.HasField("source") and self._handle.has_format(FORMAT_8):
+            release.source.CopyFrom(given.source)
+            if release.ByteSize() > limits.RELEASE_BYTES_MAX:  # only a promotion needs it
+                release.ClearField("source")
         add = c.AddRelease(**key, token=request.token, release=release)
         app = (await self._handle.write(caller, request, c.Command(add_release=add))).app
         with self._handle.state() as state:
