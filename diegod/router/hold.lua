@@ -36,8 +36,8 @@ local function hold(txn, timeout_s)
         return
     end
     queues[backend] = queue
-    local position = queue.length
-    queue.length = position + 1
+    queue.length = queue.length + 1
+    local position = queue.length -- never 0: a sleep of 0 ms is an endless loop in HAProxy 3
     -- A replaced process no longer learns of changes, so the current one holds the request further.
     while paused:lookup(backend) and txn.sf:stopping() == "0" do
         queue.polled_at = core.now().sec
