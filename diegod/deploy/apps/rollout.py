@@ -65,7 +65,7 @@ async def roll_out(
         web, new = before.get(app.name), stored[0]
         is_replaced = web and name_of(new) == app.name and new.version > web.version
         if is_replaced and writes_volume(new) and new.instances == 1 and not new.stopped:
-            app.detail("note: because of its volume, the app is down until a new instance is ready")
+            app.detail("note: the old instance stops first, and requests wait for the new one")
         await wait_for_lrps(app, stored, before=before, must_work=must_work)
         if must_work:
             await _check_start_page(app, stored[0])

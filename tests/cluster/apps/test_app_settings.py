@@ -41,7 +41,9 @@ def test_an_apps_worker_and_schedule_share_its_volume_across_releases(app):
     assert "app schedule" in app.push("-v", "uploads:/data", "-e", "GREETING=!").succeeded().err
     app.run("app", "schedule", "site", "tick", "--cron", "* * * * *", "--", command).succeeded()
     app.set_version("two")
-    assert "app schedule" not in app.push("-e", "GREETING=?").succeeded().err
+    with app.under_requests() as responses:
+        assert "app schedule" not in app.push("-e", "GREETING=?").succeeded().err
+    assert set(responses) == {"one", "two"}
     assert read(app, "site", "/data/migrations") == ["one", "two"]
     assert read(app, "site-worker", "/data/migrations") == ["one", "two"]
 
