@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import shlex
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -251,7 +252,8 @@ async def _has_tables_error(
     client: "Client", database: StoredDatabase, arguments: list[str]
 ) -> DeployError:
     used = {each.name for each in await list_databases(client, database.domain)}
-    new = next(name for n in count(2) if (name := f"{database.name}-{n}") not in used)
+    stem = re.sub(r"-[0-9]+$", "", database.name)
+    new = next(name for n in count(2) if (name := f"{stem}-{n}") not in used)
     again = database.command("db import", one_line(shlex.join(arguments)), "--as", new)
     return DeployError(
         Reason.RESOURCE_CONFLICT,
