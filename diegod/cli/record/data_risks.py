@@ -26,7 +26,8 @@ async def client_for(session: Session, kind: str, *names: str) -> AsyncIterator[
     The problems are read concurrently, so that they do not delay the command.
     """
     async with session.client() as client:
-        subjects = {f"{kind}/{caller_domain(client)}/{each}" for each in names}
+        domain = caller_domain(client)
+        subjects = {f"{kind}/{x}" if "/" in x else f"{kind}/{domain}/{x}" for x in names}
         printing = asyncio.create_task(_print_risks(session, client, subjects))
         try:
             yield client
