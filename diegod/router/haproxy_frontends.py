@@ -124,7 +124,7 @@ def http_frontend(
         *connections.FRONTEND_LINES,
     ]
     routed = [
-        *(hold.FRONTEND_LINES if listeners.has_lua else ()),
+        *([hold.FRONTEND_RULE] if listeners.has_lua else []),
         *(connections.OWN_POOL_LINES if listeners.has_pool_names else new_connection_rules()),
         *header_rules(has_trusted_proxies=bool(listeners.trusted_proxies)),
         *log_format.SPLIT_MAP_VALUE,

@@ -17,11 +17,6 @@ IS_TLS = "{ var(txn.tls) -m found }"
 #: Ends the map value of a route to an HTTP/2 application, whose requests must remain HTTP/2.
 HTTP2_MARK = "|h2"
 _FORWARDS = "{ var(txn.handover) -m found }"
-#: They follow each rule that may set `txn.handover`.
-FORWARDING_RULES = (
-    f"http-request set-log-level silent if {_FORWARDS}",
-    f"http-request allow if {_FORWARDS}",
-)
 #: The largest timeout that HAProxy accepts. The current process applies the route's own.
 _FOREVER = "24d"
 
@@ -53,7 +48,10 @@ def new_connection_rules() -> list[str]:
 
 
 def _forward(to: str, condition: str) -> list[str]:
-    return [f"http-request set-var(txn.handover) str({to}) if {condition}", *FORWARDING_RULES]
+    return [
+        f"http-request set-var(txn.handover) str({to}) if {condition}",
+        f"http-request allow if {_FORWARDS}",
+    ]
 
 
 def handover_choices() -> list[str]:
@@ -76,6 +74,7 @@ def handover_backends() -> dict[str, ProxyBackend]:
         f"handover-{scheme}{suffix}": ProxyBackend(
             lines=(
                 "option http-server-close",
+                "http-request set-log-level silent",  # the process that routes it logs it
                 "timeout connect 10s",
                 f"timeout server {_FOREVER}",
                 f"timeout tunnel {_FOREVER}",

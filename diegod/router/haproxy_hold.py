@@ -7,7 +7,6 @@ before any rule changes the request. The request is then forwarded to the curren
 
 from importlib.resources import files
 
-from diegod.router.haproxy_handover import FORWARDING_RULES
 from diegod.router.pauses import PAUSE_S_MAX
 
 LUA_PROBE = "global\n    lua-load /dev/null"
@@ -20,5 +19,5 @@ _IS_PAUSED = f"{{ var(txn.to),field(1,|),map_str({MAP_FILE}) -m found }}"
 REJECTION = "http-request deny deny_status 503 if { var(txn.reason) -m found }"
 GLOBAL_LINES = (f"lua-load {_SCRIPT}",)
 FILES = {_SCRIPT: files(__package__).joinpath(_SCRIPT).read_bytes()}
-#: They must follow the lookup of the route, and precede all rules that change the request.
-FRONTEND_LINES = (f"http-request lua.hold {PAUSE_S_MAX:g} if {_IS_PAUSED}", *FORWARDING_RULES)
+#: It must follow the lookup of the route, and precede all rules that change the request.
+FRONTEND_RULE = f"http-request lua.hold {PAUSE_S_MAX:g} if {_IS_PAUSED}"

@@ -51,6 +51,7 @@ local function hold(txn, timeout_s)
     queue.length = queue.length - 1
     core.msleep(position * RESUME_MS)
     txn:set_var("txn.handover", "current")
+    return act.STOP -- skips the frontend's other rules
 end
 
 core.register_action("hold", { "http-req" }, hold, 1)

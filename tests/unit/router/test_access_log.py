@@ -191,6 +191,20 @@ async def test_an_old_process_and_a_stopped_router_lose_no_line(folder: Path) ->
     assert sorted(paths) == ["/new-process", "/no-router", "/old-process"]
 
 
+async def test_a_held_request_is_logged_and_counted_once(folder: Path) -> None:
+    async with program("web") as web, proxy_in(folder) as proxy:
+        gap = replace(web, targets=(), is_paused=True)
+        await proxy.emitter.emit(table_of(HttpRoute("web.test", "/", gap)))
+        held = asyncio.ensure_future(asked(proxy.port, "web.test", "/held"))
+        assert not (await asyncio.wait([held], timeout=0.2))[0]
+        await proxy.emitter.emit(table_of(HttpRoute("web.test", "/", web)))
+        await held
+        await asked(proxy.port, "web.test", "/last")
+        lines = [(each.path, each.status) for each in await proxy.lines(2)]
+        assert sorted(lines) == [("/held", 200), ("/last", 200)]
+        assert (await proxy.emitter.requests())["web"].requests == 2
+
+
 async def test_without_a_reader_requests_succeed_and_dropped_lines_are_counted(
     folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -136,8 +136,8 @@ async def test_a_request_waits_for_a_limited_time(
     folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The map stays as it is if the router process exits during a pause."""
-    first, *others = haproxy_hold.FRONTEND_LINES
-    monkeypatch.setattr(haproxy_hold, "FRONTEND_LINES", (first.replace(" 60 ", " 0 "), *others))
+    rule = haproxy_hold.FRONTEND_RULE.replace(" 60 ", " 0 ")
+    monkeypatch.setattr(haproxy_hold, "FRONTEND_RULE", rule)
     router, options = EchoRouter(folder), HttpOptions(error_pages=((503, "back soon"),))
     async with program("web") as old:
         await router.serve(HttpRoute("web.test", "/", stopping(old), options))
