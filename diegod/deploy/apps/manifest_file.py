@@ -40,7 +40,7 @@ class ManifestOptions:
         return "" if name in _NAMES else name
 
     def read(self, path: Path, record: ManifestFile | None = None) -> "CloudFoundryManifest":
-        """`record` receives everything that is needed to read the manifest again."""
+        """`record` receives the files that are needed to read the manifest again."""
         from diegod.specs.apps.manifest import read_manifest  # slow to import
 
         file = ManifestFile() if record is None else record
@@ -49,11 +49,10 @@ class ManifestOptions:
             file.error_pages[name] = _read_page(path.parent, name)
             return file.error_pages[name]
 
-        text, variables = read_app_file(path), self.variables()
-        manifest = read_manifest(text, str(path), variables, read_page)
+        text = read_app_file(path)
+        manifest = read_manifest(text, str(path), self.variables(), read_page)
         if manifest.applications and not manifest.errors:
             file.text = text
-            file.variables.update({k: v for k, v in variables.items() if f"(({k}))" in text})
         return manifest
 
     def variables(self) -> dict[str, str]:

@@ -89,9 +89,9 @@ def _push_target(caller: Caller, source: Release, current: Release) -> PushTarge
     if not file.text:
         return None if is_assumed else PushTarget(app, Path(), manifest_file=file)
     read_page = partial(_recorded_page, file.error_pages)
-    manifest = read_manifest(file.text, file.name or MANIFEST_NAMES[0], file.variables, read_page)
-    entries = manifest.applications
-    entry = entries[0] if len(entries) == 1 else next((x for x in entries if x.name == app), None)
+    name = file.name or MANIFEST_NAMES[0]
+    manifest = read_manifest(file.text, name, file.variables, read_page, only=app)
+    entry = next(iter(manifest.applications), None)
     if manifest.errors and not is_assumed:
         why = f"the manifest is invalid with the --var values of {app}. Push {app} with new ones"
         raise DeployError(Reason.INVALID_REQUEST, f"nothing was deployed: {why}", manifest.errors)

@@ -93,6 +93,7 @@ def entry_target(
     """Adapt an entry of the manifest `file` to `name`, the value of --name. Raises DeployError."""
     config, file = deepcopy(entry.config), deepcopy(file)
     file.app_path = entry.path
+    file.variables.update(entry.variables)  # not those of other apps, whose users can differ
     chosen = valid_app_name(name or entry.name or directory_app_name(directory))
     if name and not entry.name and all_mounts(config):
         raise DeployError(

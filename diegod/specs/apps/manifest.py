@@ -13,7 +13,7 @@ from diegod.models.validation import field_rules as rules
 from diegod.specs.apps.bindings import BindingRequest
 from diegod.specs.apps.manifest_keys import ManifestKeys
 from diegod.specs.apps.manifest_processes import read_processes
-from diegod.specs.apps.manifest_reading import part_of
+from diegod.specs.apps.manifest_reading import TrackedVariables, part_of
 from diegod.specs.apps.manifest_routes import read_routes
 from diegod.specs.apps.manifest_services import read_services
 from diegod.specs.apps.manifest_settings import read_build, read_environment, read_schedules
@@ -69,6 +69,8 @@ class ManifestApp:
     random_route: bool = False
     buildpacks: tuple[str, ...] = ()  # the builder or the language of each one that is recognized
     services: tuple[BindingRequest, ...] = ()
+    #: The values of the `((variables))` in this entry.
+    variables: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
 
 
 @dataclass(frozen=True)
@@ -101,8 +103,13 @@ def read_manifest(
     file_name: str = MANIFEST_NAMES[0],
     variables: Mapping[str, str] | None = None,
     read_page: Callable[[str], str] = _no_page,
+    *,
+    only: str = "",
 ) -> CloudFoundryManifest:
-    """Read decoded text. `variables` has the values for `((name))`. Never raises."""
+    """Read decoded text. `variables` has the values for `((name))`. Never raises.
+
+    If the manifest has several apps, `only` selects one. The others may then lack variables.
+    """
     if not _APPLICATIONS.search(text):
         return CloudFoundryManifest(is_cloud_foundry=False)
     report, start = ConversionReport(), ComposePlace(file_name, 1)
@@ -113,7 +120,7 @@ def read_manifest(
             if not isinstance(root, ComposeMap) or not _has_applications(root):
                 return CloudFoundryManifest(is_cloud_foundry=False)
             keys = ManifestKeys(root, "", report, variables or {}, ExpansionBudget(), read_page)
-            return CloudFoundryManifest(tuple(_applications(keys)), report)
+            return CloudFoundryManifest(tuple(_applications(keys, only)), report)
     except DocumentError as error:
         report.add(replace(start, line=error.line), "", Conversion.REFUSED, error.message)
     return CloudFoundryManifest((), report)
@@ -123,7 +130,7 @@ def _has_applications(root: ComposeMap) -> bool:
     return "applications" in root.members and "apiVersion" not in root.members
 
 
-def _applications(top: ManifestKeys) -> Iterator[ManifestApp]:
+def _applications(top: ManifestKeys, only: str) -> Iterator[ManifestApp]:
     root = top.given
     if inherit := root.get("inherit"):
         why = "inherit is not supported: copy the keys of that file into this one"
@@ -137,10 +144,13 @@ def _applications(top: ManifestKeys) -> Iterator[ManifestApp]:
         given = entry.get("name")
         label = given.text if isinstance(given, ComposeText) else number
         path = f"applications.{rules.shortened(str(label)).replace('.', '-')}"
+        variables = TrackedVariables(top.variables or {})
         keys = ManifestKeys(
-            _with_defaults(entry, root), path, top.report, top.variables, top.budget, top.read_page
+            _with_defaults(entry, root), path, top.report, variables, top.budget, top.read_page
         )
-        app = _application(keys)
+        if only and len(entries) > 1 and _name(replace(keys, report=ConversionReport())) != only:
+            continue
+        app = replace(_application(keys), variables=variables.used)
         if len(entries) > 1 and (given is None or (app.name and app.name in names)):
             top.report.add(entry.place, path, Conversion.REFUSED, "needs a unique name")
         names.add(app.name)

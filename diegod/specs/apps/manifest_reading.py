@@ -60,6 +60,17 @@ def escaped(text: str) -> str:
     return _VARIABLE.sub(r"((=\1))", text)
 
 
+class TrackedVariables(dict[str, str]):
+    """The values of `((variables))`, and which of them have been read."""
+
+    def __init__(self, values: Mapping[str, str]) -> None:
+        super().__init__(values)
+        self.used: dict[str, str] = {}
+
+    def __getitem__(self, name: str) -> str:
+        return self.used.setdefault(name, super().__getitem__(name))
+
+
 def with_values(
     part: ComposePart, variables: Mapping[str, str], budget: ExpansionBudget
 ) -> ComposePart:

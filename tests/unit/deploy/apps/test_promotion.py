@@ -377,6 +377,18 @@ async def test_it_waits_for_the_lock_and_can_be_interrupted(project):
     assert (await project.release()).number == 3
 
 
+async def test_a_release_records_no_variable_of_another_app(project):
+    entries = ({"name": x, "env": {"KEY": f"(({x}-key))"}} for x in ("live", "staging"))
+    project.write({"manifest.yml": manifest(*entries)})
+    for name in ("live", "staging"):
+        await project.push(name, var=["live-key=real", "staging-key=test"])
+    assert (await project.release("staging")).source.manifest.variables == {"staging-key": "test"}
+    project.write({"Procfile": CHANGED})
+    await project.push("staging", var=["live-key=", "staging-key=test"])
+    assert "retains" not in await project.promote()
+    assert (await project.release()).config.environment_variables == {"KEY": "real"}
+
+
 async def test_the_record_has_no_unused_variable_and_is_hidden_from_readers(project):
     project.write({"manifest.yml": manifest(env={"A": "((a))", "B": "hush"})})
     await project.push(var=["a=hush", "b=hush"], **variables(VITE_A="hush"))
