@@ -43,14 +43,18 @@ class AppViews:
             del row["deployments"]
         return rows
 
-    async def details(self, shown: ShownApp, offered: OfferFilter) -> _Row:
+    async def details(
+        self, shown: ShownApp, apps: Sequence[ShownApp], offered: OfferFilter
+    ) -> _Row:
+        """`apps` are all those that the viewer can see."""
         [row] = await self._rows([shown])
         default = default_hostname(self._ingress, shown.app.name, shown.app.domain, is_taken=False)
         rollbacks = offers.rollbacks(shown, default)
         for each in row["deployments"]:
             own = (x for x in rollbacks if x.values["release"] == str(each["release"]))
             each["actions"] = offered.forms(own)
-        return row | {"actions": offered.forms(offers.of_app(shown, rollbacks[:1]))}
+        actions = (*offers.of_app(shown, rollbacks[:1]), *offers.promotions(shown, apps))
+        return row | {"actions": offered.forms(actions)}
 
     async def settings(self, ref: str, offered: OfferFilter) -> _Row:
         domain, _, name = ref.partition("/")

@@ -66,11 +66,12 @@ class PageViews:
 
     async def _apps(self, user: User, ref: str) -> _View:
         """Return all apps, or the app `ref` (DOMAIN/NAME) with its deployments and actions."""
-        apps = [each for each in await self._app_reader.read(user) if ref in ("", each.key)]
+        known = await self._app_reader.read(user)
+        apps = [each for each in known if ref in ("", each.key)]
         ingress = (await self._ingress())[0] if apps else GetIngressReply()
         views = AppViews(self._client, self._board, ingress, self._clock.wall())
         if ref:
-            return {"apps": [await views.details(each, self._filter(user)) for each in apps]}
+            return {"apps": [await views.details(x, known, self._filter(user)) for x in apps]}
         return {"apps": await views.rows(apps)}
 
     async def _settings(self, user: User, ref: str) -> _View:

@@ -17,6 +17,7 @@ from tests.cluster.waiting import until
 from tests.databases.databases import Databases
 from tests.databases.records import await_success, operation_of
 from tests.ingress.team import ZONE
+from tests.push.git_app import FILES
 from tests.push.packages import add_pypi
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1200)]
@@ -70,6 +71,32 @@ def test_a_teammate_runs_an_app_without_the_command_line(cluster, forge, team, g
     finally:
         db.remove_all()
         cluster.dev.run("secret", "rm", "app_notes", "--yes")
+
+
+def test_a_teammate_promotes_staging(cluster, team, tmp_path):
+    cluster.write("site", {**FILES, "index.html": "one"})
+    cluster.push("site", "-m", "64")
+    cluster.write("site", {"index.html": "two"})
+    cluster.push("site", "--name", "site-test", "-m", "64", "-e", "DEBUG=hush")
+
+    async def work():
+        async with chromium(tmp_path / "profile") as tab:
+            await team.sign_in_with_link(tab, "ann")
+            await tab.click("site-test", "main", within_s=WAIT_S)
+            for result in ("Done.", "Nothing"):
+                await tab.click("Promote", "main", within_s=WAIT_S)
+                await tab.click("Promote", "dialog")
+                shown = await tab.shows("dialog", "Only site-test has DEBUG", within_s=WAIT_S)
+                assert "hush" not in shown
+                assert cluster.request("site").body == (b"one" if result == "Done." else b"two")
+                await submit(tab, "Promote it", "diegod app promote site-test site", result)
+                await tab.click("Close")
+            assert [each for each in tab.complaints if "status of 401" not in each] == []
+
+    try:
+        asyncio.run(work())
+    finally:
+        cluster.dev.run("app", "rm", "site-test", "--yes")
 
 
 def test_signing_out_stops_only_the_watching(cluster, team):

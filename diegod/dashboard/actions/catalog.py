@@ -1,6 +1,6 @@
 """Lists all actions, and declares those that control workloads and cells."""
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -17,6 +17,7 @@ from diegod.dashboard.actions.settings import SETTING_ACTIONS, VARIABLE_INPUTS
 from diegod.deploy import lrp_control
 from diegod.deploy.apps.changes import roll_back, scale_app
 from diegod.deploy.apps.control import restart_app, start_app, stop_app
+from diegod.deploy.apps.promoting import promote_app
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.compose.control import stop_services
@@ -66,6 +67,18 @@ async def _scale_app(call: ActionCall) -> None:
 async def _roll_back_app(call: ActionCall) -> None:
     number, current = int(call.values["release"]), int(call.values["current"])
     await roll_back(call.caller, call.client, call.name, number, from_number=current)
+
+
+async def _promote_app(call: ActionCall) -> None:
+    number, target = int(call.values["release"]), call.values["app"]
+
+    def confirm(lines: Sequence[str]) -> None:
+        question = f"Promote release {number} of {call.name} to {target}?"
+        call.confirm(" ".join([*(f"{each[0].upper()}{each[1:]}." for each in lines), question]))
+
+    await promote_app(
+        call.caller, call.client, call.name, target, from_number=number, confirm=confirm
+    )
 
 
 async def _lrp(call: ActionCall) -> DesiredLrp:
@@ -228,6 +241,12 @@ _IN_DOMAIN = {
     "app/scale": DashboardAction(
         "Scale {process}", "app scale {name} {process}={instances}", _scale_app, _SCALE,
         _INSTANCES, given=("process",),
+    ),
+    "app/promote": DashboardAction(
+        "Promote", "app promote {name} {app}", _promote_app,
+        "The other app gets the image of release {release}, and runs its release command. It "
+        "retains its own variables, secrets, databases and routes. You see the differences first.",
+        {"app": ActionInput("To", "choice")}, given=("release",), answer="Promote it",
     ),
     "app/rollback": DashboardAction(
         "Roll back to release {release}", "app rollback {name} --to {release}", _roll_back_app,

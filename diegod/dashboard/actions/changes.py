@@ -11,7 +11,7 @@ from diegod.dashboard.actions.declaration import ActionCall, Effect
 from diegod.deploy.compose.deployed import deployed_project, is_active
 from diegod.deploy.databases.bound_apps import stored_bindings
 from diegod.deploy.databases.records import find_database
-from diegod.deploy.lookup.apps import find_app, usable_release
+from diegod.deploy.lookup.apps import find_qualified_app, usable_release
 from diegod.deploy.lookup.workloads import find_lrp
 from diegod.models.errors import DomainError
 
@@ -19,7 +19,7 @@ _Reader = Callable[[ActionCall, str], Awaitable[object]]
 
 
 async def _app(call: ActionCall, name: str) -> object:
-    found = await find_app(call.client, name)
+    found = await find_qualified_app(call.client, name)
     release = usable_release(found)
     secrets = await _secrets(call, *(each.name for each in release.config.secrets))
     return release, secrets, {each.process_guid: each.provenance.revision for each in found.lrps}

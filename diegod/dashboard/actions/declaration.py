@@ -63,3 +63,4 @@ class DashboardAction:
     role: "User.Role.ValueType" = User.OPERATOR
     has_domain_flag: bool = False
     opens: str = ""  # the page of what it creates
+    answer: str = "Replace it"  # the button for a question of `ActionCall.confirm`

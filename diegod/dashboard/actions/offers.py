@@ -43,6 +43,29 @@ def rollbacks(shown: ShownApp, default_hostname: str) -> list[ActionRequest]:
     return offers
 
 
+def promotions(shown: ShownApp, apps: Iterable[ShownApp]) -> Iterator[ActionRequest]:
+    """Offer its original and the other apps of the project, except previews and its copies."""
+    source = shown.current
+    targets = [each.app for each in apps if _is_original(each, shown)]
+    targets += (
+        each.app
+        for each in apps
+        if not {*source.source_ids}.isdisjoint(each.current.source_ids)
+        if not (each.key == shown.key or _is_original(each, shown) or _is_original(shown, each))
+        if "PREVIEW_BRANCH" not in each.current.config.environment_variables
+    )
+    names = [x.name if x.domain == source.domain else f"{x.domain}/{x.name}" for x in targets]
+    if names and source.HasField("source") and not shown.app.removing:
+        values = {"release": str(source.number), "app": names[0]}
+        choices = {"app": {each: each for each in names}}
+        yield ActionRequest("app/promote", source.app, source.domain, values, choices)
+
+
+def _is_original(shown: ShownApp, copy: ShownApp) -> bool:
+    original = copy.current.config.original
+    return (shown.app.domain, shown.app.name) == (original.domain, original.name)
+
+
 def of_project(name: str, lrps: Iterable[DesiredLrp]) -> Iterator[ActionRequest]:
     return _controls("project", name, name, lrps)
 

@@ -83,6 +83,7 @@ class OfferFilter:
             "values": offer.values,
             "title": offer.title or offer.text(action.title),
             "warning": offer.text(action.warning) + "".join(f" {each}." for each in offer.effects),
+            "answer": action.answer,
             "command": without_inputs.command(self.own_domain, self.context),
             "inputs": [
                 asdict(each)

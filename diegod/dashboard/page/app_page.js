@@ -15,7 +15,7 @@ import { liveTable } from "./table.js";
 export const APP_MS = 2000;
 const DEPLOYMENTS_SHOWN = 15;
 const TABS = new Map([["", ["Overview", overviewTab]], ["deployments", ["Deployments", deploymentsTab]], ["logs", ["Logs", logsTab]], ["settings", ["Settings", settingsTab]]]);
-const IN_HEADER = ["app/deploy", "app/start", "app/restart", "app/stop"];
+const IN_HEADER = ["app/deploy", "app/promote", "app/start", "app/restart", "app/stop"];
 const offersOf = (app, ...keys) => app.actions.filter((offer) => keys.includes(offer.action));
 const rowsOf = (table, rows) => ({ element: table.element, update: (app) => table.update(rows(app), (row) => row.key ?? row.name) });
 const logColumn = { title: "Log", optional: true, spans: (row) => [row.task && linkTo("task", row.task, "Log")] };
