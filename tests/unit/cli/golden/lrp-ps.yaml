@@ -52,6 +52,7 @@ ready_revision: 0
 crash_summary: ""
 crashed_at: []
 total_crashes: 0
+pauses_requests: false
 ---
 process_guid: web
 index: 1
@@ -100,6 +101,7 @@ ready_revision: 0
 crash_summary: ""
 crashed_at: []
 total_crashes: 0
+pauses_requests: false
 ---
 process_guid: web
 index: 2
@@ -154,3 +156,4 @@ ready_revision: 0
 crash_summary: ""
 crashed_at: []
 total_crashes: 0
+pauses_requests: false

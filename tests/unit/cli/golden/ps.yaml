@@ -54,6 +54,7 @@ ready_revision: 0
 crash_summary: ""
 crashed_at: []
 total_crashes: 0
+pauses_requests: false
 ---
 kind: instance
 name: web/1
@@ -104,6 +105,7 @@ ready_revision: 0
 crash_summary: ""
 crashed_at: []
 total_crashes: 0
+pauses_requests: false
 ---
 kind: instance
 name: web/2
@@ -160,6 +162,7 @@ ready_revision: 0
 crash_summary: ""
 crashed_at: []
 total_crashes: 0
+pauses_requests: false
 ---
 kind: task
 name: failed-one
