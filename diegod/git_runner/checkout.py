@@ -67,7 +67,8 @@ class Checkout:
             run("init", "-q", f"--object-format={'sha1' if len(job.commit) == 40 else 'sha256'}")
             run("remote", "add", "origin", job.remote.url)
             blobs = ["--filter=blob:none"] if path and self._is_partial else []
-            head = f"refs/heads/{job.source.branch}"
+            # After `app connect`, the default branch has no name until the next poll.
+            head = f"refs/heads/{job.source.branch}" if job.source.branch else "HEAD"
             run("fetch", "-q", "--depth=1", "--no-tags", *blobs, "origin", head)
             commit = _fetched_commit(run, path)
             if commit.id == job.commit and commit.tree != job.unchanged_tree:

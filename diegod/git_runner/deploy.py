@@ -63,7 +63,8 @@ class _LoggingCaller(Caller):
 async def _deploy(caller: Caller, client: Client) -> GitResult:
     job = await client.git.job()
     checkout = Checkout(job, Path(gettempdir(), job.app))
-    caller.report(events.StepStarted(f"Fetching {job.source.branch} from {job.remote.url}"))
+    branch = job.source.branch or "the default branch"
+    caller.report(events.StepStarted(f"Fetching {branch} from {job.remote.url}"))
     commit = await checkout.start()
     if commit.id != job.commit:
         caller.note(f"{job.commit[:7]} is not deployed, because {commit.id[:7]} has replaced it")
