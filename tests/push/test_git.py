@@ -5,6 +5,7 @@ from importlib import metadata
 
 import pytest
 
+from diegod.cli.terminal.errors import REFUSED
 from tests.cluster.pushed_app import install_plugin
 from tests.cluster.terminal import ended
 from tests.cluster.waiting import until
@@ -53,6 +54,8 @@ def test_a_git_push_deploys_and_a_branch_gets_a_preview(cluster, forge, git_app)
     preview = f"{app.preview('feature/a')['app']}.news-previews"
     cluster.await_text(preview, "draft")
     assert app.await_status(draft, "success", "/preview")[1] == app.previews()["feature/a"]["url"]
+    cluster.run("app", "promote", "/".join(preview.split(".")[::-1]), "news")
+    assert app.text() == "draft"
     cluster.run("route", "set", "news.localhost", "--allow-from", "192.0.2.0/24")
     until("the preview is protected", lambda: cluster.request(preview).status == 403, 30)
     app.run("rm", "--yes").succeeded()
@@ -247,3 +250,58 @@ def test_an_app_connects_while_the_leader_removes_the_last_ones_poller(cluster, 
         app.run("connect", forge.ssh_url("again"), "--detach").succeeded()
         assert "git_poller" in cluster.run("lrp", "ls").out
         app.run("rm", "--yes").succeeded()
+
+
+def test_a_commit_goes_to_staging_and_by_promotion_to_production(cluster, forge, git_app):
+    def builds():
+        tasks = cluster.run("task", "ls", "-o", "json").records
+        return {x["task_guid"] for x in tasks if x["app"] == "store" and x["built_image"]}
+
+    def run_as(user, *arguments):
+        terminal = cluster.dev.terminal.with_environ(DIEGOD_CREDENTIALS=credentials[user])
+        return terminal.run(*arguments, timeout_s=600)
+
+    def production(verb, *flags):
+        return cluster.run("app", verb, "store", "-d", "live", *flags)
+
+    credentials, staging = {}, git_app("store")
+    for user, domains in (("both", ("-d", "default", "-d", "live")), ("one", ("-d", "live"))):
+        cluster.run("user", "add", user, "--role", "operator", *domains)
+        credentials[user] = cluster.run("user", "credentials", user, "-o", "json").record["value"]
+    first = staging.commit("one", manifest("store", memory="64M"))
+    staging.connect("-e", "STAGE=test", "-e", "DEBUG=1").succeeded()
+    try:
+        flags = ("--detach", "-e", "STAGE=live", "-v", "live-data:/data")
+        first_key = production("connect", forge.ssh_url("store"), *flags).out.strip()
+        forge.add_key("store", first_key)
+        production("connect")
+        production("disconnect")
+
+        before = builds()
+        staging.deploy("two", manifest("store", memory="64M", env={"NEW": "1"}))
+        promote = ("app", "promote", "default/store", "live/store")
+        assert run_as("one", *promote).status == REFUSED
+        assert "Only default/store has DEBUG" in run_as("both", *promote).succeeded().err
+        assert len(builds() - before) == 1
+        commit = staging.deployments()[0]["commit"]
+        assert production("releases", "-o", "json").records[0]["commit"] == commit
+
+        staging.run("rm", "--yes").succeeded()
+        cluster.run("image", "prune")
+        production("restart")
+        assert cluster.request("store.live").body == b"two"
+        script = "echo $STAGE $NEW $DEBUG $SOURCE_VERSION $(cat /data/migrations)"
+        shown = cluster.run("exec", "-d", "live", "store", "--", "sh", "-c", script).out
+        assert shown.split() == ["live", "1", commit["id"], "one", "two"]
+
+        staging.commit("three")
+        key = production("connect", forge.ssh_url("store"), "--detach").out.strip()
+        if key != first_key:
+            forge.add_key("store", key)
+        production("connect")
+        assert cluster.request("store.live").body == b"three"
+        production("rollback", "--to", "1")
+        assert cluster.request("store.live").body == b"one"
+        assert production("releases", "-o", "json").records[0]["commit"]["id"] == first
+    finally:
+        cluster.dev.run("app", "rm", "store", "-d", "live", "--yes", "--force")
