@@ -49,6 +49,7 @@ def test_a_name_selects_one_of_several_applications():
     Path("manifest.yml").write_text(TWO_APPS)
     api, ui = targets()
     assert (api.directory, ui.image) == (Path("server"), "nginx")
+    ui.manifest_file.is_named = True
     assert targets("ui") == [replace(ui, is_named=True)]
     for ambiguous in (lambda: targets("other"), lambda: app_name("")):
         with pytest.raises(DeployError, match="api, ui"):
