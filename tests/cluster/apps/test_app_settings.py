@@ -43,7 +43,7 @@ def test_an_apps_worker_and_schedule_share_its_volume_across_releases(app):
     app.set_version("two")
     with app.under_requests() as responses:
         assert "app schedule" not in app.push("-e", "GREETING=?").succeeded().err
-    assert set(responses) == {"one", "two"}
+    assert set(responses) == {"one!", "two?"}
     assert read(app, "site", "/data/migrations") == ["one", "two"]
     assert read(app, "site-worker", "/data/migrations") == ["one", "two"]
 
