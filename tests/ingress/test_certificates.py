@@ -89,8 +89,11 @@ def test_acme_certificates_are_issued_and_renewed_across_a_ca_change(tmp_path: P
         site.start("shop", "express", *routes, "--automatic-hostname")
 
         trust = staging.client_context()
-        for name in (SHOP, "a.tenants.example.com", "shop.apps.example.com"):
-            until(name, lambda name=name: served_certificate(port, name, trust), _WAIT_S)
+        try:
+            for name in (SHOP, "a.tenants.example.com", "shop.apps.example.com"):
+                until(name, lambda name=name: served_certificate(port, name, trust), _WAIT_S)
+        finally:
+            print(certificates(site))  # has the reason for a failed order
         _check_a_failed_order(site)
         _check_that_a_file_wins(site)
 
