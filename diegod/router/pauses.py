@@ -1,4 +1,4 @@
-"""Tells a planned restart of a service from an outage. Pure.
+"""Distinguishes a planned restart of a service from an outage. Pure.
 
 A pause starts when the cluster stops the last serving instance in order to replace it. It ends when
 a replacement serves, when an instance crashes, when the service is stopped, or after a limit.

@@ -10,7 +10,7 @@ from http.client import HTTPConnection
 
 import pytest
 
-from tests.cluster.waiting import until
+from diegod.router.pauses import PAUSE_S_MAX
 from tests.push import generated_apps
 from tests.push.cluster import PushCluster
 from tests.push.generated_apps import append_text
@@ -34,11 +34,16 @@ def save(request, title):
 def saved(request):
     sizes = {name: files.size(name) for name in files.listdir("")[1]}
     return JsonResponse({"titles": [*Note.objects.values_list("title", flat=True)], "files": sizes})
-urlpatterns += [path("save/<title>", save), path("saved", saved), path("crash", lambda _: os.kill(os.getppid(), 9) or os._exit(1))]
-"""  # noqa: E501
+def crash(request):
+    open("data/broken", "w").close()
+    os.kill(os.getppid(), 9)
+urlpatterns += [path("save/<title>", save), path("saved", saved), path("crash", crash)]
+"""
 #: Each instance locks a file of its own, and leaves a note if another instance has one locked.
-ONLY_WRITER = """
+#: After /crash, no instance starts: the router's retries would bridge a quick restart.
+AT_START = """
 import fcntl, pathlib
+assert not os.path.exists("data/broken")
 locks = pathlib.Path("data/locks"); locks.mkdir(exist_ok=True)
 own = open(locks / os.environ["INSTANCE_GUID"], "w"); fcntl.flock(own, fcntl.LOCK_SH)
 for other in set(locks.iterdir()) - {pathlib.Path(own.name)}:
@@ -113,7 +118,7 @@ def test_django_with_uploads_and_sqlite_fails_and_repeats_no_request_in_ten_push
     directory = cluster.sources / "django"
     append_text(directory / "shop/settings.py", SETTINGS)
     append_text(directory / "shop/urls.py", VIEWS)
-    append_text(directory / "shop/wsgi.py", ONLY_WRITER)
+    append_text(directory / "shop/wsgi.py", AT_START)
     # With threads, the slow upload does not block the other requests.
     procfile = "web: gunicorn --threads 8 shop.wsgi\nrelease: python manage.py migrate\n"
     manifest = "applications:\n- name: django\n  update-order: start-first\n"
@@ -138,8 +143,8 @@ def test_django_with_uploads_and_sqlite_fails_and_repeats_no_request_in_ten_push
     assert sorted(saved["titles"]) == sorted(title for each in requests for title in each.sent)
     assert saved["files"] == dict.fromkeys(uploader.sent, len(CHUNK) * CHUNKS)
 
-    cluster.request("django", "/crash")
-    assert seconds_until_rejected(cluster) < 10
-    until("the app has restarted", lambda: cluster.request("django").status == 200, 120)
     cluster.run("app", "stop", "django")
-    assert seconds_until_rejected(cluster) < 10
+    assert seconds_until_rejected(cluster) < PAUSE_S_MAX / 2
+    cluster.run("app", "start", "django")
+    cluster.request("django", "/crash")
+    assert seconds_until_rejected(cluster) < PAUSE_S_MAX / 2

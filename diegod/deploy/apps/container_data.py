@@ -77,6 +77,6 @@ def _mount(config: AppConfig, name: str, domain: str, paths: Iterable[str]) -> I
         config.volumes.add(volume=automatic_name(domain, name, path), path=path)
         yield (
             f"{path} gets a volume, because the app stores data there. So the app stays on one "
-            "cell, and each release causes a short outage. To discard that data instead, push "
+            "cell, and requests pause at each release. To discard that data instead, push "
             f"with --unset {path} {DISCARD_FLAG}"
         )
