@@ -59,8 +59,6 @@ async def promoted_release(app: LockedApp, source: Release, name: str) -> tuple[
     release.source.ClearField("manifest")
     if (file := target.manifest_file or _own_file(current)) is not None:
         release.source.manifest.CopyFrom(file)
-    if place := SourceIdentity(source.source_ids).other_project(current.source_ids):
-        notes.append(f"{app.name} was pushed from another project than {name} ({place})")
     # The checkouts of both apps can push it afterwards.
     identity = SourceIdentity(source.source_ids, aliases=current.source_ids)
     release.source_ids[:] = identity.merged_with(current.source_ids)

@@ -11,6 +11,7 @@ from diegod.deploy.apps.promoted_release import promoted_release
 from diegod.deploy.apps.pushing import check_web_remains
 from diegod.deploy.apps.releasing import Deployment
 from diegod.deploy.apps.result import DeployedApp, finish_deployment
+from diegod.deploy.apps.source_identity import SourceIdentity
 from diegod.deploy.caller import Caller
 from diegod.deploy.lookup.apps import find_qualified_app
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
@@ -53,6 +54,7 @@ async def promote_app(
         client = client.in_domain(FlaggedDomain(target.domain))  # hints then have -d
     async with locked_app(caller, client, target.name, "app promote") as app:
         current = app.require_release()
+        _check_project(source, current, names)
         app.step(f"Promoting release {source.number} of {source_name} to {target_name}")
         app.detail(source.source.description)
         release, notes = await promoted_release(app, source, source_name)
@@ -97,6 +99,17 @@ def _check_source(source: Release, name: str, from_number: int) -> None:
             Reason.RESOURCE_CONFLICT,
             f"release {source.number} of {name} cannot be promoted, because it does not record how "
             f"it was built. Push {name} again, with a client and a cluster of 0.7 or later",
+        )
+
+
+def _check_project(source: Release, current: Release, names: tuple[str, str]) -> None:
+    """After a mistyped name, another project's release command would migrate the target's data."""
+    if place := SourceIdentity(source.source_ids).other_project(current.source_ids):
+        raise DeployError(
+            Reason.RESOURCE_CONFLICT,
+            f"nothing was deployed, because {names[1]} was pushed from another project ({place}) "
+            f"than {names[0]}. If it is the right app, push it once from the project of "
+            f"{names[0]}, with --name {current.app}",
         )
 
 

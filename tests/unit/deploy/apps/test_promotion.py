@@ -377,6 +377,18 @@ async def test_it_waits_for_the_lock_and_can_be_interrupted(project):
     assert (await project.release()).number == 3
 
 
+async def test_an_app_of_another_project_is_not_promoted(project):
+    await project.push()
+    project.directory = project.directory.rename(project.directory.with_name("blog"))
+    project.write({"Procfile": CHANGED})
+    await project.push()
+    tasks, before = len(project.tasks), await project.release()
+    assert (await project.failure("blog")).reason is Reason.RESOURCE_CONFLICT
+    assert (len(project.tasks), await project.release()) == (tasks, before)
+    await project.push("live")
+    await project.promote("blog")
+
+
 async def test_a_release_records_no_variable_of_another_app(project):
     entries = ({"name": x, "env": {"KEY": f"(({x}-key))"}} for x in ("live", "staging"))
     project.write({"manifest.yml": manifest(*entries)})
