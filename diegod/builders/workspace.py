@@ -1,7 +1,7 @@
 """The workspace that an app is a member of, in a monorepo. `workspace_files` reads it."""
 
 import posixpath
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from diegod.contracts.builder import Source
@@ -30,6 +30,14 @@ class Workspace:
     #: Each is empty unless the app's dependencies in that language come from the workspace.
     node: Members
     python: Members
+    cargo: bool = False  # the root's Cargo.toml lists the app
+    go: bool = False  # the root's go.work does
+    linked: Sequence[str] = ()  # the directories that the app's go.mod or go.work names
+    is_sparse: bool = False  # no file declares the root, so only `linked` is uploaded with the app
+
+    @property
+    def has_members(self) -> bool:
+        return bool(self.node or self.python or self.cargo or self.go)
 
     @property
     def way_up(self) -> str:
@@ -38,6 +46,8 @@ class Workspace:
 
     def unrelated(self) -> list[str]:
         """Return the directories of the members that neither the app nor the root depends on."""
+        if self.cargo or self.go or self.linked:  # their dependencies are not read
+            return []
         needed = {
             x for each in (self.node, self.python) for x in needed_members(each, self.app, "")
         }

@@ -1,4 +1,4 @@
-"""Reads the packages of an npm, pnpm, Yarn, Bun or uv workspace, and their dependencies. Pure."""
+"""Reads the packages of a Node.js, uv, Cargo or Go workspace, and their dependencies. Pure."""
 
 import posixpath
 import re
@@ -16,6 +16,7 @@ from diegod.builders.app_source import (
     text_at,
     value_at,
 )
+from diegod.builders.go.local_modules import is_in_go_work, linked_modules
 from diegod.builders.node.package_managers import LOCK_FILES, PackageManager
 from diegod.builders.python.pyproject import package_name
 from diegod.builders.version_ranges import matches, parse_range
@@ -33,14 +34,29 @@ ROOT_FILES = (NODE_FILE, PYTHON_FILE, _PNPM_FILE)
 #: An app that has one of these installs its dependencies without the workspace.
 _OWN_NODE_FILES = (*LOCK_FILES, _PNPM_FILE)
 _OWN_PYTHON_FILES = ("uv.lock", "poetry.lock", "pdm.lock", "requirements.txt", "Pipfile")
+_OWN_GO_FILES = ("go.work", "vendor/modules.txt")
 _DEPENDENCY_KEYS = ("peerDependencies", "optionalDependencies", "devDependencies", "dependencies")
 _LOCAL = ("workspace:", "file:", "link:", "portal:", ".")
 
 
 def workspace_of(root: Source, app: str) -> Workspace:
     """Return the workspace at `root`. It has no members unless the directory `app` is one."""
-    node = _members(root, app, NODE_FILE, _node_patterns(root))
-    return Workspace(root, app, node, _members(root, app, PYTHON_FILE, _uv_patterns(root)))
+    uv = _toml_patterns(root, PYTHON_FILE, "tool.uv.workspace")
+    cargo = _toml_patterns(root, "Cargo.toml", "workspace")
+    return Workspace(
+        root,
+        app,
+        node=_members(root, app, NODE_FILE, _node_patterns(root)),
+        python=_members(root, app, PYTHON_FILE, uv),
+        cargo=_is_listed(app, cargo) and _has_any(root, app, ["Cargo.toml"]),
+        go=is_in_go_work(root, app),
+        linked=linked_modules(root, app),
+    )
+
+
+def node_members(root: Source) -> Members:
+    """Return the packages of the Node.js workspace at `root`. The root is ""."""
+    return _read_members(root, NODE_FILE, _node_patterns(root))
 
 
 def without_own_locks(workspace: Workspace) -> Workspace:
@@ -48,6 +64,12 @@ def without_own_locks(workspace: Workspace) -> Workspace:
     root, app, node = workspace.files, workspace.app, workspace.node
     if node and _has_any(root, app, _OWN_NODE_FILES) and not _needs_private_member(node, app):
         workspace = replace(workspace, node={})
+    if workspace.cargo and _has_any(root, app, ["Cargo.lock"]):
+        workspace = replace(workspace, cargo=False)
+    if workspace.go and _has_any(root, app, _OWN_GO_FILES):
+        workspace = replace(workspace, go=False)
+    if workspace.linked and _has_any(root, app, ["vendor/modules.txt"]):
+        workspace = replace(workspace, linked=())
     is_alone = workspace.python and _has_any(root, app, _OWN_PYTHON_FILES)
     return replace(workspace, python={}) if is_alone else workspace
 
@@ -124,9 +146,9 @@ def _node_patterns(root: Source) -> list[str]:
     return []
 
 
-def _uv_patterns(root: Source) -> list[str]:
+def _toml_patterns(root: Source, file: str, key: str) -> list[str]:
     with suppress(BuildError):
-        table = table_at(read_toml(root, PYTHON_FILE), "tool.uv.workspace")
+        table = table_at(read_toml(root, file), key)
         return [*map(str, list_at(table, "members")), *(f"!{x}" for x in list_at(table, "exclude"))]
     return []
 
@@ -135,6 +157,11 @@ def _members(root: Source, app: str, file: str, patterns: list[str]) -> Members:
     """Return the packages by directory, or none if the app is not among them. The root is ""."""
     if not _is_listed(app, patterns) or f"{app}/{file}" not in root.paths():
         return {}
+    members = _read_members(root, file, patterns)
+    return members if app in members else {}
+
+
+def _read_members(root: Source, file: str, patterns: list[str]) -> Members:
     found = (posixpath.dirname(x) for x in root.paths() if posixpath.basename(x) == file)
     read, members = _node_member if file == NODE_FILE else _python_member, {}
     for directory in (each for each in found if not each or _is_listed(each, patterns)):
@@ -144,7 +171,6 @@ def _members(root: Source, app: str, file: str, patterns: list[str]) -> Members:
     return {
         directory: replace(each, needs=tuple(_needs(directory, members, by_name)))
         for directory, each in members.items()
-        if app in members
     }
 
 

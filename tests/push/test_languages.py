@@ -8,10 +8,10 @@ import pytest
 
 from tests.cluster.waiting import until
 from tests.databases.shop_dumps import rows
-from tests.push import language_apps
+from tests.push import language_apps, workspaces
 from tests.push.cluster import PushCluster
 from tests.push.database import BIND
-from tests.push.generated_apps import GeneratedApp, replace_text
+from tests.push.generated_apps import GeneratedApp, append_text, replace_text
 from tests.push.image_parts import INDEX_URL
 from tests.push.language_packages import add_pecl_extensions, locked_source
 from tests.push.request_loop import no_failed_request
@@ -68,6 +68,19 @@ def test_vendored_go_needs_no_proxy(cluster):
     assert cluster.request("gin").body.startswith(b"v24.")
 
 
+def test_a_go_module_gets_the_modules_of_go_work_and_of_replace(cluster):
+    cluster.add_images("golang:1.26", "debian:stable-slim")
+    root = cluster.write("gowork", workspaces.go_files("gowork"))
+    cluster.push("gowork/apps/web")
+    assert cluster.request("gowork").body == b"first"
+    (root / "go.work").unlink()
+    replaced = "require example.com/text v0.0.0\nreplace example.com/text => ../../libs/text\n"
+    append_text(root / "apps/web/go.mod", replaced)
+    replace_text(root / "libs/text/text.go", "first", "second")
+    cluster.push("gowork/apps/web")
+    cluster.await_text("gowork", "second")
+
+
 @pytest.mark.usefixtures("database")
 def test_lib_pq_connects_with_tls_and_no_options(cluster):
     language_apps.lib_pq(cluster)
@@ -82,6 +95,13 @@ def test_a_rust_app_with_axum_deploys_and_rolls_back(cluster):
     compiled = re.findall(r"Compiling (\S+) v", change_and_roll_back(cluster, app))
     assert compiled == ["greeting", "shop"]
     assert run_in(cluster, "axum", "command -v cargo cc; ls target/release") == "shop"
+    cluster.write("axum", {"server/manifest.yml": workspaces.manifest("axum")})
+    for version in (3, 4):  # only a file outside the member changes
+        app.set_version(version)
+        output = cluster.push("axum/server", "--name", "axum")
+        cluster.await_text("axum", f"version-{version}")
+    assert re.findall(r"Compiling (\S+) v", output) == ["greeting", "shop"]
+    assert run_in(cluster, "axum", "pwd -P; ls target/release") == "/workspace/server\nshop"
 
 
 @pytest.mark.usefixtures("database")

@@ -62,3 +62,18 @@ def uv_files(app):
         "libs/core/pyproject.toml": project("acme-core", f'dependencies = ["six"]\n{backend}'),
         "libs/core/src/acme_core/__init__.py": 'import six\nTEXT = "first"\n',
     }
+
+
+def go_files(app):
+    """Only go.work says where the module example.com/text is."""
+    server = 'package main\nimport ("net/http"; "example.com/text")\n'
+    server += 'func main() { http.ListenAndServe(":8080", http.HandlerFunc('
+    server += "func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte(text.Text)) })) }\n"
+    return {
+        "go.work": "go 1.25.0\n\nuse (\n\t./apps/web\n\t./libs/text\n)\n",
+        "apps/web/go.mod": "module example.com/web\n\ngo 1.25.0\n",
+        "apps/web/main.go": server,
+        "apps/web/manifest.yml": manifest(app),
+        "libs/text/go.mod": "module example.com/text\n\ngo 1.25.0\n",
+        "libs/text/text.go": 'package text\nconst Text = "first"\n',
+    }

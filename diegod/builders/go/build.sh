@@ -7,7 +7,7 @@ export GOTOOLCHAIN=auto
 [ "$DIEGOD_MEMORY_MB" = 0 ] || export GOMEMLIMIT="$((DIEGOD_MEMORY_MB * 6 / 10))MiB"
 app=$PWD
 # Go's cache covers only the C files in a package's own directory, and none of the system.
-c_files=$(checksums -name '*.[ach]' -o -name '*.[ch]pp' -o -name '*.so')
+c_files=$(cd "$DIEGOD_TOP" && checksums -name '*.[ach]' -o -name '*.[ch]pp' -o -name '*.so')
 reset_if_changed "$(echo "$DIEGOD_BASE_ID $c_files" | digest)" "$GOCACHE"
 build_assets
 if is_compiled; then packages=; fi

@@ -74,6 +74,8 @@ def go_version(source: Source, notes: list[str]) -> str:
     The go.mod file has only a minimum, and newer versions compile such a module with its old rules.
     """
     module = "\n".join(source.read_text(path) or "" for path in ("go.work", "go.mod"))
+    if (workspace := app_source(source).workspace) and workspace.go:
+        module += f"\n{readable_text(workspace.files, 'go.work')}"
     minimums = re.findall(r"(?m)^(?:go |toolchain go)1\.(\d{1,3})\b", module, re.ASCII)
     app_source(source).consulted.add("GOVERSION")
     pins = [VersionPin(app_source(source).variables.get("GOVERSION", ""), "GOVERSION")]

@@ -1,10 +1,11 @@
 """Plans the build of a Node.js server."""
 
+import shlex
 from collections.abc import Mapping
 from typing import ClassVar
 
 from diegod.builders import priorities
-from diegod.builders.app_source import app_source, has_processes
+from diegod.builders.app_source import DirectorySource, app_source, has_processes
 from diegod.builders.commands import command_languages
 from diegod.builders.guesses import guess
 from diegod.builders.node.frameworks import needed_adapter
@@ -20,7 +21,9 @@ from diegod.builders.node.start_command import (
     start_problem,
     starts_development_server,
 )
+from diegod.builders.workspace_files import node_members
 from diegod.contracts.builder import BuildError, BuildPlan, Detection, Source
+from diegod.models.hints.invisible_characters import in_one_line
 
 _DEVELOPMENT_SERVER = (
     "The web process runs a development server, which compiles at each start and may not listen "
@@ -53,7 +56,7 @@ class NodeBuilder:
         start = detect_start(source, project.package, project.manager.name)
         notes = [*project.notes, *sqlite_advice(app_source(source))]
         if not has_processes(source) and (problem := start_problem(source, project.package)):
-            raise BuildError(problem)
+            raise BuildError(_workspace_apps(source) or problem)
         if starts_development_server(source, project.package):
             notes.append(guess(_DEVELOPMENT_SERVER))
         if dev_tool := dev_tool_at_run_time(source, project.package):
@@ -73,6 +76,31 @@ class NodeBuilder:
             processes={"web": start} if start else {},
             notes=notes,
         )
+
+
+def _workspace_apps(source: Source) -> str:
+    """Return the error for the root of a workspace, or "" if no member is an app."""
+    members = node_members(source)
+    libraries = {x for directory, each in members.items() if directory for x in each.needs}
+    others = sorted(members.keys() - libraries - {""})
+    apps = [each for each in others if _is_app(DirectorySource(source, f"{each}/"))]
+    if not apps:
+        return ""
+    return (
+        "this directory is the root of a workspace, and has no start command. Its apps are: "
+        f"{in_one_line(', '.join(apps), 500)}. Push one by its directory, as in "
+        f"`diegod push {in_one_line(shlex.quote(apps[0]), 100)}`"
+    )
+
+
+def _is_app(member: Source) -> bool:
+    try:
+        package = read_package(member)
+    except BuildError:  # its own push reports it
+        return False
+    is_site = package.is_built and is_static_site(member, package)
+    is_server = has_server(member, package) or bool(needed_adapter(member, package))
+    return is_site or is_server or "start" in package.scripts
 
 
 def _priority(source: Source, package: Package) -> int:

@@ -1,4 +1,5 @@
-# Compiles the binary targets `names` of a Cargo project to target/release.
+# Compiles the binary targets `names` of a Cargo project to target/release. `root` is the path
+# to the directory with Cargo.lock, which is "." unless the app is a member of a workspace.
 # shellcheck disable=SC2154  # the builder prepends the parameters
 if [ -n "$toolchain" ]; then
     RUSTUP_HOME=$(keyed_directory rustup "$toolchain")
@@ -6,7 +7,10 @@ if [ -n "$toolchain" ]; then
     step "Installing Rust $toolchain"
     # Without a toolchain file, rustup needs the name. With one, it also installs the listed targets.
     # Before version 1.28, `rustup show` does that.
-    if [ -f rust-toolchain ] || [ -f rust-toolchain.toml ]; then set --; else set -- "$toolchain"; fi
+    set -- "$toolchain"
+    for file in rust-toolchain rust-toolchain.toml; do
+        if [ -f "$file" ] || [ -f "$root/$file" ]; then set --; fi
+    done
     rustup toolchain install --no-self-update --profile minimal "$@" || rustup show ||
         fail $? "rustup cannot install $toolchain"
     [ $# = 0 ] || export RUSTUP_TOOLCHAIN="$toolchain"
@@ -15,25 +19,26 @@ elif [ -n "${RUST_VERSION:-}" ]; then
     export RUSTUP_TOOLCHAIN="$RUST_VERSION"
 fi
 # Cargo never compiles a vendored crate again, unless its version changes.
-CARGO_TARGET_DIR=$(keyed_directory rust-target "$(rustc -V)" "$(checksums -name .cargo-checksum.json)")
+CARGO_TARGET_DIR=$(keyed_directory rust-target "$(rustc -V)" "$(cd "$root" && checksums -name .cargo-checksum.json)")
 export CARGO_TARGET_DIR CARGO_HOME="$DIEGOD_CACHE/cargo" CARGO_BUILD_JOBS="${CARGO_BUILD_JOBS:-$DIEGOD_JOBS}" \
     CARGO_PROFILE_RELEASE_STRIP="${CARGO_PROFILE_RELEASE_STRIP:-debuginfo}" SQLX_OFFLINE="${SQLX_OFFLINE:-true}"
 
 # A directory in vendor/ can also be a path dependency or a patch, which has no checksums.
-touch_crates() {
+touch_crates() (
+    cd "$DIEGOD_TOP" || exit
     touch_sources -o -type d -path '*/vendor/*' -exec test -f {}/.cargo-checksum.json \;
-}
+)
 
 compile() {
     # Without Cargo.lock, the versions of the last build are retained.
     lock=$CARGO_TARGET_DIR/Cargo.lock
-    if [ -z "$is_locked" ] && [ -f "$lock" ]; then cp "$lock" .; fi
+    if [ -z "$is_locked" ] && [ -f "$lock" ]; then cp "$lock" "$root"; fi
     step "Compiling with $(rustc -V | cut -d' ' -f1,2)"
     messages=$(mktemp)
-    if grep -qs '^default-members' Cargo.toml; then set --; else set -- --workspace; fi
+    if [ "$root" != . ] || grep -qs '^default-members' Cargo.toml; then set --; else set -- --workspace; fi
     cargo build --release --bins "$@" ${is_locked:+--locked} --message-format=json-render-diagnostics >"$messages" ||
         fail $? "cargo cannot build the app"
-    cp Cargo.lock "$lock"
+    cp "$root/Cargo.lock" "$lock"
     mkdir -p target/release
     sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' "$messages" | while IFS= read -r file; do
         cp "$file" target/release/
@@ -63,4 +68,4 @@ if [ -n "$program" ]; then
     for_results cp --parents -t "$PWD/target"
 fi
 if ! is_compiled; then compile; fi
-if grep -qs vendor .cargo/config.toml; then rm -rf vendor; fi
+if grep -qs vendor "$root/.cargo/config.toml"; then rm -rf "$root/vendor"; fi

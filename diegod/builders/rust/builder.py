@@ -8,7 +8,15 @@ from fnmatch import fnmatchcase
 from typing import Any, ClassVar
 
 from diegod.builders import priorities
-from diegod.builders.app_source import list_at, read_toml, table_at, text_at, value_at
+from diegod.builders.app_source import (
+    app_source,
+    first_path,
+    list_at,
+    read_toml,
+    table_at,
+    text_at,
+    value_at,
+)
 from diegod.builders.compiled import native_plan, web_executable
 from diegod.builders.shell_scripts import plan_script
 from diegod.builders.version_files import VersionPin, first_pin, version_pins
@@ -16,6 +24,7 @@ from diegod.contracts.builder import BaseImage, BuildError, BuildPlan, Detection
 
 _OUTPUT = "target/release"
 _SERVERS = {"axum", "actix-web", "rocket", "warp", "poem", "salvo", "tide", "hyper", "loco-rs"}
+_TOOLCHAIN_FILES = ("rust-toolchain", "rust-toolchain.toml")
 _NAME = re.compile(r"\w[\w-]*", re.ASCII)
 _NUMBER = r"(1\.\d{1,3}(?:\.\d{1,3})?)"
 
@@ -47,8 +56,11 @@ class RustBuilder:
                 "Cargo.toml has no binary target, so there is nothing to run. Add src/main.rs"
             )
         notes: list[str] = []
-        version, toolchain = _toolchain(source, notes)
-        is_locked = "Cargo.lock" in source.paths()
+        workspace = app_source(source).workspace
+        workspace = workspace if workspace and workspace.cargo else None
+        root = workspace.files if workspace else source
+        version, toolchain = _toolchain(source, root, notes)
+        is_locked = "Cargo.lock" in root.paths()
         if not is_locked:
             notes.append("There is no Cargo.lock, so versions can differ between builds.")
         commands = {name: _command(name, manifest) for name, manifest in executables.items()}
@@ -62,6 +74,7 @@ class RustBuilder:
             script=plan_script(
                 "rust/build.sh",
                 names=" ".join(commands),
+                root=workspace.way_up if workspace else ".",
                 toolchain=toolchain,
                 is_locked="yes" if is_locked else "",
             ),
@@ -125,13 +138,14 @@ def _binary_targets(source: Source, prefix: str, manifest: Manifest) -> Iterator
             yield name
 
 
-def _toolchain(source: Source, notes: list[str]) -> tuple[str, str]:
+def _toolchain(source: Source, root: Source, notes: list[str]) -> tuple[str, str]:
     """Return the image's tag, and the toolchain that rustup must install, if any."""
     pins, has_targets = [], False
-    for path in ("rust-toolchain", "rust-toolchain.toml"):
-        text = (source.read_text(path) or "").strip()
+    files = source if first_path(source, *_TOOLCHAIN_FILES) else root
+    for path in _TOOLCHAIN_FILES:
+        text = (files.read_text(path) or "").strip()
         if "[" in text:
-            settings = table_at(read_toml(source, path), "toolchain")
+            settings = table_at(read_toml(files, path), "toolchain")
             text, has_targets = text_at(settings, "channel"), has_targets or "targets" in settings
         pins.append(VersionPin(text, path))
     pin = first_pin([*pins, *version_pins(source, "rust", ".rust-version")], notes)

@@ -15,6 +15,7 @@ from diegod.client.file_layers import LayerEntry
 from diegod.client.sources import SourceTree, scan_source
 from diegod.client.sources.dockerfile_sources import copied_paths
 from diegod.contracts.builder import BuildError
+from diegod.deploy.apps.source_identity import git_output
 from diegod.models import limits
 from diegod.models.definitions.file_layers import ROOT
 from diegod.specs.apps.manifest import MANIFEST_NAMES
@@ -56,10 +57,13 @@ def find_workspace(directory: Path, context: str = "") -> tuple[Path, Workspace]
     if context:
         root = _context_directory(directory, context)
         return None if root == directory else (root, _workspace(root, directory))
-    for root, found in _enclosing_workspaces(directory):
-        if (found := without_own_locks(found)).node or found.python:
+    linked = None
+    for root, enclosing in _enclosing_workspaces(directory):
+        if (found := without_own_locks(enclosing)).has_members:
             return root, found
-    return None
+        if found.linked and not linked:
+            linked = root, replace(found, is_sparse=True)
+    return linked
 
 
 def unused_workspace_notes(directory: Path) -> Iterator[str]:
@@ -79,7 +83,9 @@ def _enclosing_workspaces(directory: Path) -> Iterator[tuple[Path, Workspace]]:
 
 
 def _workspace(root: Path, directory: Path) -> Workspace:
-    return workspace_of(_LocalFiles(root), directory.relative_to(root).as_posix())
+    found = workspace_of(_LocalFiles(root), directory.relative_to(root).as_posix())
+    is_personal = found.go and git_output(root, "check-ignore", "go.work")  # it is not uploaded
+    return replace(found, go=False) if is_personal else found
 
 
 def _context_directory(directory: Path, context: str) -> Path:
@@ -95,7 +101,9 @@ def scan_workspace(
     """Add the workspace's other files to those of the app, which its own ignore files select."""
     members = {*workspace.node, *workspace.python}
     manifests = [root / each / name for each in members for name in MANIFEST_NAMES]
-    outer = scan_source(root, private=private, skipped=[root / workspace.app, *manifests])
+    unlinked = _other_paths(root, workspace.linked) if workspace.is_sparse else ()
+    skipped = [root / workspace.app, *manifests, *unlinked]
+    outer = scan_source(root, private=private, skipped=skipped)
     names = {each.name for each in outer.entries}
     parents = [str(each) for each in PurePosixPath(workspace.app).parents[:-1]][::-1]
     entries = [
@@ -113,6 +121,14 @@ def scan_workspace(
         hidden=[*outer.hidden, *(f"{workspace.app}/{each}" for each in app.hidden)],
         build_only=[*outer.build_only, *(f"{workspace.app}/{each}" for each in app.build_only)],
     )
+
+
+def _other_paths(root: Path, directories: Collection[str]) -> Iterator[Path]:
+    """Yield the highest paths that are neither in these directories nor above them."""
+    needed = {root / each for each in directories}
+    above = {root / parent for each in directories for parent in Path(each).parents}
+    for parent in (x for x in above if not any(map(x.is_relative_to, needed))):
+        yield from {*parent.glob("*")} - needed - above
 
 
 def docker_context(directory: Path, steps: BuildSteps, dockerfile: str) -> Path:

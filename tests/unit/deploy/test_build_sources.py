@@ -20,6 +20,7 @@ from diegod.models.deploy_errors import DeployError
 from diegod.testing.memory_source import MemorySource
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.git_pb2 import GitJob
+from tests.unit.client.sources.trees import git
 
 WEB = {"name": "web", "scripts": {"start": "node ."}, "dependencies": {"@acme/ui": "*"}}
 UI = {"name": "@acme/ui", "version": "1.2.0", "private": True, "scripts": {"build": "tsc"}}
@@ -38,6 +39,20 @@ UV = {
     "apps/web/main.py": "",
     "apps/api/pyproject.toml": '[project]\nname = "api"',
     "libs/core/pyproject.toml": '[project]\nname = "acme-core"',
+}
+CARGO = {
+    "Cargo.toml": '[workspace]\nmembers = ["apps/*"]',
+    "Cargo.lock": "",
+    "rust-toolchain.toml": '[toolchain]\nchannel = "1.90"',
+    "apps/web/Cargo.toml": '[package]\nname = "web"\nversion.workspace = true',
+    "apps/web/src/main.rs": "",
+    "apps/api/Cargo.toml": '[package]\nname = "api"',
+    "apps/api/src/main.rs": "",
+}
+GO = {
+    "apps/web/go.mod": "module web",
+    "apps/web/main.go": "package main",
+    "libs/text/go.mod": "module example.com/text",
 }
 STAGES = "FROM a AS Base\nARG SOURCE_VERSION\nFROM base AS prod\nRUN x\nFROM b AS dev\n"
 
@@ -252,3 +267,48 @@ def test_a_command_replaces_the_dockerfile_and_is_not_retained():
 def test_an_ignored_hook_is_reported():
     files = {".gitignore": "/bin/", "bin/post_compile": "", "main.py": ""}
     assert any("bin/post_compile does not run" in each for each in prepared(files, app=".").notes)
+
+
+def test_the_root_of_a_workspace_lists_its_apps():
+    site = {"name": "site", "scripts": {"build": "vite build"}, "devDependencies": {"vite": "7"}}
+    files = NPM | {"apps/site/package.json": site, "packages/ui/package.json": site | UI}
+    error = error_of(files, app=".")
+    assert "Its apps are: apps/site, apps/web. " in error
+    assert "`diegod push apps/site`" in error
+
+
+def test_a_cargo_member_uses_the_lock_and_the_toolchain_of_the_root():
+    push = prepared(CARGO)
+    assert (push.member, push.plan.summary) == ("apps/web", "Rust 1.90")
+    assert push.plan.processes == {"web": "target/release/web"}
+    assert "is_locked=yes\n" in push.plan.script
+    assert prepared({"apps/web/Cargo.lock": ""}).member == ""
+
+
+def test_a_go_member_uses_go_work_unless_git_ignores_it():
+    push = prepared(GO | {"go.work": "go 1.99\nuse (\n\t./apps/web // app\n\t./libs/text\n)"})
+    assert (push.member, push.plan.summary) == ("apps/web", "Go 1.99")
+    assert "libs/text/go.mod" in push.source.paths()
+    git(Path(), "init")
+    assert prepared({".gitignore": "go.work"}).member == ""
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"go.work": "use ./libs/text\n// use ./apps/web"},
+        {"go.work": "use ./apps/web\nuse ../outside"},
+        {"go.work": "use ./apps/web", "apps/web/vendor/modules.txt": ""},
+        {"apps/web/go.mod": "module web\nreplace a => ./a\nreplace b => b.org/b v1.0.0"},
+        {"apps/web/go.mod": "module web\nreplace a => ../../../outside"},
+    ],
+)
+def test_a_go_module_that_needs_no_workspace_or_cannot_have_it_is_built_alone(files):
+    assert prepared(GO | files).member == ""
+
+
+def test_only_the_modules_that_go_mod_replaces_are_uploaded_with_the_app():
+    module = "module web\nreplace (\n\texample.com/text v1.0.0 => ../../libs/text\n)"
+    others = dict.fromkeys(("libs/other/go.mod", "apps/api/go.mod", ".notes"), "")
+    push = prepared(GO | others | {"apps/web/go.mod": module})
+    assert (push.member, {*push.source.paths()}) == ("apps/web", {*GO})
