@@ -3,16 +3,23 @@
 import re
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import islice
 
-from diegod.builders.app_source import AppSource, DirectorySource
+from diegod.builders.app_source import AppSource, DirectorySource, read_json
 from diegod.builders.commands import command_languages
-from diegod.builders.node.package_json import read_package
+from diegod.builders.node.package_json import Package, read_package
 from diegod.builders.node.package_managers import choose_package_manager
 from diegod.contracts.builder import BuildError, Source
 
 _FRONT_END = re.compile(
     r"((?:[\w-]+/)??(?:frontend|client|ui|web|assets)[\w-]*)/package\.json", re.A
 )
+_NESTED = re.compile(
+    r"(?!(?:.*/)?(?:docs?|tests?|e2e|examples?|vendor|website|node_modules)/)"
+    r"(\w[\w-]*(?:/[\w-]+){0,3})/package\.json",
+    re.A,
+)
+_NODE_BUILDERS = ("node", "static")
 _BUILD_SCRIPT = re.compile(r"build[:_-][\w:.-]+|[\w.-]+:build|compile|bundle|prod(uction)?", re.A)
 _LISTED_MAX = 3
 
@@ -33,14 +40,38 @@ def omitted_steps(source: AppSource, builder: str) -> Iterator[str]:
                 f'package.json has no script "build", and {", ".join(scripts)} is not run. If the '
                 f"app needs it, set `build.command: {manager} run {scripts[0]}` in manifest.yml."
             )
-        found = sorted(each[1] for each in map(_FRONT_END.fullmatch, source.paths()) if each)
-        for directory in () if "postinstall" in package.scripts else found[:_LISTED_MAX]:
-            manager, install = _manager(DirectorySource(source, f"{directory}/"))
-            yield (
-                f"{directory}/package.json is not built. If the app needs it, set "
-                f"`build.command: cd {directory} && {manager} {install} && {manager} run build` "
-                "in manifest.yml."
-            )
+        if "postinstall" not in package.scripts:
+            yield from islice(_front_ends(source, builder), _LISTED_MAX)
+
+
+def _front_ends(source: Source, builder: str) -> Iterator[str]:
+    """In a Node.js project, other packages are usual, so only a front end's name counts there."""
+    reported: list[str] = []
+    for found in filter(None, map(_NESTED.fullmatch, sorted(source.paths(), key=_depth))):
+        directory, is_named = found[1], _FRONT_END.fullmatch(found[0])
+        if found[0].startswith(tuple(reported)) or not (is_named or builder not in _NODE_BUILDERS):
+            continue
+        files = DirectorySource(source, f"{directory}/")
+        with suppress(BuildError):  # the app may not need this file
+            manager, install = _manager(files)
+            is_library = read_json(files, "package.json").keys() & {"types", "typings", "exports"}
+            script = _build_script(read_package(files))
+            if is_named or (script and not is_library):
+                reported.append(f"{directory}/")
+                yield (
+                    f"{directory}/package.json is not built. If the app needs it, set "
+                    f"`build.command: cd {directory} && {manager} {install} && {manager} run "
+                    f"{script or 'build'}` in manifest.yml."
+                )
+
+
+def _build_script(package: Package) -> str:
+    others = filter(_BUILD_SCRIPT.fullmatch, package.scripts)
+    return package.build_script or next(others, "ng build" if "ng" in package.scripts else "")
+
+
+def _depth(path: str) -> tuple[int, str]:
+    return path.count("/"), path
 
 
 def _manager(source: Source) -> tuple[str, str]:

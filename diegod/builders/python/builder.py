@@ -24,6 +24,7 @@ from diegod.builders.python.extras import apply_extras, omitted_extras
 from diegod.builders.python.pyproject import Pyproject
 from diegod.builders.python.start_command import manage_file, start_command
 from diegod.builders.python.versions import python_version
+from diegod.builders.python.workers import omitted_worker
 from diegod.builders.shell_scripts import plan_script, read_script
 from diegod.builders.version_files import tool_version
 from diegod.builders.workspace import Workspace
@@ -83,6 +84,7 @@ class PythonBuilder:
             has_release = _has_release_command(source, procfile)
             notes += django_settings.django_advice(settings, manage, has_release)
             notes += django_settings.django_storage_advice(app_source(source))
+        notes += omitted_worker(source, dependencies, manage)
         for hook in _HOOKS:
             source.read_text(hook)  # the script runs it
         script = read_script("python/install.sh")

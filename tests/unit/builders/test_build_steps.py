@@ -1,6 +1,7 @@
 """The manifest's build steps in each builder's plan, and the notes that name them."""
 
 import os
+import re
 import subprocess
 
 import pytest
@@ -210,3 +211,23 @@ def test_a_command_gets_a_python_that_runs_on_the_build_image(version, buildpack
     images = (tool_images(found, {})["python"], plan_images(found, {})[0])
     python, build = (DEBIAN_RELEASES[each.removeprefix("docker://")] for each in images)
     assert python <= build
+
+
+@pytest.mark.parametrize(
+    ("directory", "fields", "script"),
+    [
+        ("shop/project-static", {"scripts": {"bundle": "node bundle.js"}}, "bundle"),
+        ("src/shop/admin/js", {"scripts": {"build": "vite build"}}, "build"),
+        ("src-ui", {"scripts": {"ng": "ng"}}, "ng build"),
+        ("docs", {"scripts": {"build": "astro build"}}, ""),
+        ("sdk", {"scripts": {"build": "tsc"}, "types": "index.d.ts"}, ""),
+        ("shop/templates", {"devDependencies": {"prettier": "3"}}, ""),
+    ],
+)
+def test_a_front_end_in_a_python_package_is_reported_with_its_script(directory, fields, script):
+    text = package_json(**fields)["package.json"]
+    files = {"app.py": "", "requirements.txt": "", f"{directory}/package.json": text}
+    notes = notes_of(files | {f"{directory}/widget/package.json": text})
+    command = f"cd {directory} && npm install && npm run {script}"
+    assert re.findall("`build.command: (.*?)`", notes) == [command] * bool(script)
+    assert "node" in {each.name for each in plan(files, command=command).tool_images}
