@@ -22,7 +22,7 @@ from diegod.contracts.builder import BuildError
 from diegod.models.definitions.container_data import unmounted_data
 
 _FRAMEWORKS = (rails_advice, laravel_advice, symfony_advice, django_storage_advice)
-#: A source with a wildcard, a variable, a URL or a here-document does not match.
+#: A URL or a here-document does not match.
 _LITERAL_PATH = re.compile(r"[\w./@+ -]+")
 
 
@@ -41,9 +41,15 @@ class _Image:
 def dockerfile_advice(
     app: AppSource, recipe: Recipe, arguments: Mapping[str, str], is_uploaded: Callable[[str], bool]
 ) -> Iterator[str]:
-    stages = _stages(recipe, arguments)
+    stages = recipe_stages(recipe, arguments)
     image, app = _final_image(stages), source_in_image(app, recipe, arguments)
-    yield from _missing_sources(stages, is_uploaded)
+    for each, path in missing_sources(recipe, arguments, is_uploaded):
+        yield (
+            f"Dockerfile:{each.line}: {each.keyword} will fail, because {path} is missing "
+            "or not uploaded. Create it before the push, check the ignore files, set "
+            "`build.context` in manifest.yml, or specify --builder NAME "
+            "to build without the Dockerfile."
+        )
     if image.entrypoint:
         yield from _entrypoint_advice(app, image.entrypoint)
     for advise in _FRAMEWORKS:
@@ -57,7 +63,7 @@ def dockerfile_advice(
 
 def source_in_image(app: AppSource, recipe: Recipe, arguments: Mapping[str, str]) -> AppSource:
     """Return the source with the paths and the variables that the Dockerfile gives it."""
-    image = _final_image(_stages(recipe, arguments))
+    image = _final_image(recipe_stages(recipe, arguments))
     # The Dockerfile may copy only the subdirectory that has the Django project.
     likely = "" if posixpath.dirname(manage_file(app)) else image.working_directory
     return replace(
@@ -68,9 +74,11 @@ def source_in_image(app: AppSource, recipe: Recipe, arguments: Mapping[str, str]
     )
 
 
-def _stages(recipe: Recipe, arguments: Mapping[str, str]) -> Sequence[Stage]:
+def recipe_stages(
+    recipe: Recipe, arguments: Mapping[str, str], arch: str = "amd64"
+) -> Sequence[Stage]:
     try:
-        return parse_stages(recipe.path, recipe.text, arguments, "amd64")
+        return parse_stages(recipe.path, recipe.text, arguments, arch)
     except BuildError:  # the build reports it
         return ()
 
@@ -103,16 +111,35 @@ def _apply(image: _Image, instruction: Instruction, words: list[str]) -> None:
             image.source_directory = posixpath.normpath(destination)
 
 
-def _missing_sources(stages: Sequence[Stage], is_uploaded: Callable[[str], bool]) -> Iterator[str]:
-    for each in (each for stage in needed_stages(stages) for each in stage.instructions):
-        for path in filter(_LITERAL_PATH.fullmatch, each.context_sources):
-            if not is_uploaded(posixpath.normpath(f"/{path}").lstrip("/")):
-                yield (
-                    f"Dockerfile:{each.line}: {each.keyword} will fail, because {path} is missing "
-                    "or not uploaded. Create it before the push, check the ignore files, set "
-                    "`build.context` in manifest.yml, or specify --builder NAME "
-                    "to build without the Dockerfile."
-                )
+def missing_sources(
+    recipe: Recipe, arguments: Mapping[str, str], is_uploaded: Callable[[str], bool]
+) -> list[tuple[Instruction, str]]:
+    """Return the sources of COPY and ADD that are not uploaded, whatever the cell's processor."""
+    declared = recipe.declared()
+    found = [
+        [
+            (each, path)
+            for stage in needed_stages(recipe_stages(recipe, arguments, arch))
+            for each in stage.instructions
+            for path in _required_paths(each, stage.variables, declared)
+            if not is_uploaded(posixpath.normpath(f"/{path}").lstrip("/"))
+        ]
+        for arch in ("amd64", "arm64")
+    ]
+    return found[0] if all(found) else []
+
+
+def _required_paths(
+    instruction: Instruction, variables: Mapping[str, str], declared: set[str]
+) -> Iterator[str]:
+    """Yield each source, or its directory if it has a wildcard or a variable that is not an ARG."""
+    for word in instruction.context_sources:
+        unknown = dict.fromkeys({*re.findall(r"\$\{?(\w+)", word)} - declared, "*")
+        path, *rest = re.split(r"[*?[]", expand(word, {**unknown, **variables}))
+        if rest:  # among several sources, a wildcard may match nothing
+            path = posixpath.dirname(path) if len(instruction.context_sources) == 1 else ""
+        if _LITERAL_PATH.fullmatch(path):
+            yield path
 
 
 def _entrypoint_advice(app: AppSource, entrypoint: Instruction) -> Iterator[str]:

@@ -21,9 +21,12 @@ class Recipe:
 
     def arguments(self, commit: str) -> dict[str, str]:
         """Return the commit as a build argument, if the file declares that."""
+        return {COMMIT_VARIABLE: commit} if commit and COMMIT_VARIABLE in self.declared() else {}
+
+    def declared(self) -> set[str]:
+        """Return the names of the build arguments."""
         words = (x for y in parse_instructions(self.text) if y.keyword == "ARG" for x in y.words)
-        is_declared = any(each.partition("=")[0] == COMMIT_VARIABLE for each in words)
-        return {COMMIT_VARIABLE: commit} if commit and is_declared else {}
+        return {each.partition("=")[0] for each in words}
 
 
 def read_recipe(source: Source, path: str, target: str) -> Recipe:

@@ -8,12 +8,19 @@ from pathlib import Path
 from diegod.builders.app_source import AppSource
 from diegod.builders.database_variables import JAVA_VARIABLES, database_variables
 from diegod.builders.detection import FIRST_BUILDERS
-from diegod.builders.dockerfile.advice import dockerfile_advice, source_in_image
-from diegod.builders.dockerfile.recipe import Recipe, read_recipe
+from diegod.builders.dockerfile.advice import source_in_image
+from diegod.builders.dockerfile.recipe import Recipe
 from diegod.builders.selection import choose_builder
 from diegod.client.sources import SourceError, SourceTree, scan_source
 from diegod.client.sources.scanning import DOCKERFILE
 from diegod.contracts.builder import BuildError, BuildPlan
+from diegod.deploy.apps.dockerfile_source import (
+    dockerfile_notes,
+    has_language_builder,
+    procfile_for_image,
+    scan_context,
+    unbuilt_output,
+)
 from diegod.deploy.apps.manifest_file import read_app_file
 from diegod.deploy.apps.private_data import hide_private_data
 from diegod.deploy.apps.source_identity import git_output
@@ -24,7 +31,6 @@ from diegod.deploy.apps.source_notes import (
     omitted_hooks,
 )
 from diegod.deploy.apps.source_root import (
-    docker_context,
     find_workspace,
     scan_workspace,
     unused_workspace_notes,
@@ -32,7 +38,6 @@ from diegod.deploy.apps.source_root import (
 from diegod.deploy.apps.targets import PushTarget
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
-from diegod.models.hints.invisible_characters import in_one_line
 from diegod.specs.apps.bindings import BindingRequest, apply_requests
 from diegod.specs.apps.config import (
     AUTO,
@@ -47,10 +52,8 @@ from diegod.specs.apps.copy_values import retain_own_values
 from diegod.specs.apps.definitions import DOCKERFILE_BUILDER
 from diegod.specs.apps.procfile import PROCFILE, Procfile, ProcfileError, parse_procfile
 from diegod.specs.apps.profile_scripts import add_profile_scripts
-from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildSteps, Release
+from diegod.v1.app_pb2 import AppConfig, AppProcess, Release
 from diegod.v1.record_pb2 import DesiredLrp
-
-_NOTE_CHARACTERS_MAX = 1000
 
 
 @dataclass(frozen=True)
@@ -127,10 +130,22 @@ def _from_source(
     is_new_app = current is None or current.state != Release.CURRENT
     steps, recipe, plan = specified.build.steps, None, None
     builder, reason = _selected_builder(target, specified)
+    kept = current.builder if current and not is_new_app and flags.build.builder != AUTO else ""
+    replaced = ""  # why a builder replaces the Dockerfile
     if builder == DOCKERFILE_BUILDER:
-        source, recipe = _scan_context(target, steps)
+        source, recipe = scan_context(target, steps)
     else:
         source = scan_source(directory, private=target.private_files)
+    is_open = reason == DOCKERFILE and kept != DOCKERFILE_BUILDER
+    if recipe and is_open and (missing := unbuilt_output(recipe, source, specified)):
+        files = scan_source(directory, private=target.private_files)
+        if has_language_builder(_app_source(files, specified, target), kept):
+            source, recipe, builder, replaced = files, None, "", missing
+    if recipe is not None:
+        procfile = procfile_for_image(
+            procfile, recipe, source, specified, None if is_new_app else current
+        )
+        specified = merge(IMAGE_COMMAND, procfile).config
     notes = checkout_notes(source, is_new_app=is_new_app)
     notes += (*source.notes, *omitted_access_rules(source), *_misnamed_procfiles(directory))
     uploaded, workspace = source, None
@@ -147,19 +162,19 @@ def _from_source(
     if recipe is not None:
         if not source.directory.samefile(directory):
             notes.append(f"The context of {recipe.path} is {source.directory}.")
-        notes += _dockerfile_notes(app, recipe, source, specified, reason)
+        notes += dockerfile_notes(app, recipe, source, specified, reason)
         app = source_in_image(app, recipe, specified.build.environment_variables)
     else:
-        kept = current.builder if current and not is_new_app and flags.build.builder != AUTO else ""
         choice = choose_builder(app, builder, previous=kept)
         builder, reason, plan = choice.name, choice.reason, choice.plan
         member = workspace.app if workspace else ""
         uploaded, unserved = hide_private_data(uploaded, source.private_data, member, builder)
         notes += (*unserved, *plan.notes, *omitted_hooks(source))
         if (directory / (steps.dockerfile or DOCKERFILE)).is_file():
-            notes.append(f"The Dockerfile is not used, because the builder {builder} is selected.")
-        if kept not in ("", builder):
-            notes.append(f"The builder changes from {kept} to {builder}.")
+            why = replaced or f"the builder {builder} is selected."
+            notes.append(f"The Dockerfile is not used, because {why}")
+    if kept not in ("", builder):
+        notes.append(f"The builder changes from {kept} to {builder}.")
     detected = plan.processes if plan else IMAGE_COMMAND
     merged = merge(detected, procfile)
     merged.config.database_variables.extend(specified.database_variables)
@@ -205,36 +220,6 @@ def _selected_builder(target: PushTarget, specified: AppConfig) -> tuple[str, st
     if (target.directory / DOCKERFILE).is_file() and not is_replaced:
         return DOCKERFILE_BUILDER, DOCKERFILE
     return "", ""
-
-
-def _scan_context(target: PushTarget, steps: BuildSteps) -> tuple[SourceTree, Recipe]:
-    name = steps.dockerfile or DOCKERFILE
-    if not (target.directory / name).is_file():
-        fix = "Correct build.dockerfile" if steps.dockerfile else "Add it, or use --builder auto"
-        raise BuildError(f"{target.directory / name} does not exist. {fix}")
-    context = docker_context(target.directory, steps, name)
-    file = Path(os.path.normpath(Path(os.path.realpath(target.directory), name)))
-    if not file.is_relative_to(context):
-        raise BuildError(
-            f"{name} is outside the build's context. Set `build.context` in the manifest"
-        )
-    path = file.relative_to(context).as_posix()
-    source = scan_source(
-        context, for_dockerfile=True, dockerfile=path, private=target.private_files
-    )
-    return source, read_recipe(source, path, steps.target)
-
-
-def _dockerfile_notes(
-    app: AppSource, recipe: Recipe, source: SourceTree, specified: AppConfig, reason: str
-) -> Iterator[str]:
-    arguments = specified.build.environment_variables
-    for note in dockerfile_advice(app, recipe, arguments, source.may_contain):
-        yield in_one_line(note, _NOTE_CHARACTERS_MAX)
-    if app.buildpacks and reason == DOCKERFILE:
-        yield "The Dockerfile replaces the manifest's buildpack, unless you set `build.builder`."
-    if app.steps.command or app.steps.packages or app.steps.extras:
-        yield "Not applied to a Dockerfile: the manifest's build.command, packages and extras."
 
 
 def _app_source(source: SourceTree, config: AppConfig, target: PushTarget) -> AppSource:
