@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from diegod.builders.app_source import AppSource, read_toml, readable_text
+from diegod.builders.app_source import AppSource, read_toml
 from diegod.builders.version_files import MISE_FILES, managed_tools
 from diegod.contracts.builder import BuildError
 from diegod.models.hints.invisible_characters import in_one_line
@@ -13,7 +13,7 @@ _NO_LANGUAGE = "The build does not use that language. If the app needs it, add a
 _ONE_BUILDER = "One builder runs, with Node.js for assets. For more, add a Dockerfile"
 #: The advice for each file that the builder has not read. A name that ends in / is a directory.
 _ADVICE = {
-    **dict.fromkeys(("app.json", "heroku.yml", "railpack.json", "nixpacks.toml"), _FLAGS),
+    **dict.fromkeys(("heroku.yml", "railpack.json", "nixpacks.toml"), _FLAGS),
     **dict.fromkeys((".buildpacks", "multi-buildpack.yml", "project.toml"), _ONE_BUILDER),
     **dict.fromkeys((".python-version", "runtime.txt", ".nvmrc", ".node-version"), _NO_LANGUAGE),
     **dict.fromkeys((".bun-version", ".go-version", ".ruby-version", ".php-version"), _NO_LANGUAGE),
@@ -31,8 +31,6 @@ _ADVICE = {
     ".bp-config/": "Use .htaccess for the server's settings, and .user.ini for those of PHP",
     ".extensions/": "Add a Dockerfile for additional build steps",
 }
-#: Expo and others also have an app.json.
-_HEROKU_KEYS = re.compile(r'"(env|addons|formation|buildpacks|postdeploy|healthchecks)"')
 _BUILDPACK_VARIABLE = re.compile(r"(JBP_CONFIG|BP|BPL)_\w+|GOVERSION|COMPOSER_PATH|FORCE_HTTPS")
 _LISTED_MAX = 5
 
@@ -44,7 +42,7 @@ def unapplied_settings(source: AppSource) -> Iterator[str]:
         inside = (path for path in source.paths() if name[-1] == "/" and path.startswith(name))
         paths = [name] if name in source.paths() else sorted(inside)
         unread = [path for path in paths if path not in consulted and "keep" not in path[-4:]]
-        if unread and (name != "app.json" or _HEROKU_KEYS.search(readable_text(source, name))):
+        if unread:
             yield f"Not applied: {_listed(unread)}. {advice}."
     variables = {*filter(_BUILDPACK_VARIABLE.fullmatch, source.variables)} - consulted
     if variables:

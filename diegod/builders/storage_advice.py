@@ -15,8 +15,8 @@ UNKNOWN_DIRECTORY = "/PATH/TO/APP"
 _LOSS = "in the container, so the data is lost when an instance is replaced."
 _FIX = "To store it in a volume, push with:"
 BIND_ADVICE = (
-    "For PostgreSQL, run `diegod db create NAME`, and push with --db NAME. For MariaDB, create it "
-    "with --engine mariadb."
+    "For a new PostgreSQL database, add `databases: [NAME]` to the app in manifest.yml. For an "
+    "existing database, push with --db NAME."
 )
 #: Placeholders, and the uploads and databases of a developer's machine.
 _NO_CODE = re.compile(

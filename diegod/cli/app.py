@@ -38,7 +38,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("task", "task.app", "Run one-off jobs and scheduled (cron) jobs"),
         ("lrp", "lrp.app", "Run, scale, update and roll back services (LRPs)"),
         ("apply", "documents.apply", "Create or update resources from spec files"),
-        ("plan", "documents.plan", "Show what apply would change (dry run)"),
+        ("plan", "apps.plan", "Show what push or apply would change"),
         ("compose", "compose.app", "Run and manage a Compose project (up, down, logs)"),
         ("export", "documents.export", "Export LRPs as a Compose file"),
     ],

@@ -13,6 +13,7 @@ from diegod.config.contexts import resolve
 from diegod.config.credentials_variable import VARIABLE
 from diegod.deploy import events
 from diegod.deploy.apps.builder_grant import NoBuilderError
+from diegod.deploy.apps.resources import NeedsOperatorError
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.caller import Caller
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
@@ -115,6 +116,7 @@ def _failure(error: DeployError) -> GitResult:
         state=GitDeployment.FAILED,
         failure_reason=one_line(error.message + excerpt),
         needs_builder=isinstance(error, NoBuilderError),
+        needs=error.needs if isinstance(error, NeedsOperatorError) else None,
     )
 
 

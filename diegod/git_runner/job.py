@@ -10,7 +10,8 @@ from diegod.client import Client
 from diegod.client.sources.scanning import DOCKERFILE
 from diegod.contracts.builder import BuildError
 from diegod.deploy.apps.manifest_file import ManifestOptions
-from diegod.deploy.apps.pushing import PushOptions, push_app
+from diegod.deploy.apps.push_inputs import PushOptions
+from diegod.deploy.apps.pushing import push_app
 from diegod.deploy.apps.result import DeployedApp
 from diegod.deploy.apps.source_root import docker_context, find_workspace
 from diegod.deploy.apps.targets import PushTarget, push_targets

@@ -9,7 +9,8 @@ from pathlib import Path
 from diegod.deploy.apps.changes import roll_back
 from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.promoting import promote_app
-from diegod.deploy.apps.pushing import PushOptions, push_app
+from diegod.deploy.apps.push_inputs import PushOptions
+from diegod.deploy.apps.pushing import push_app
 from diegod.deploy.apps.result import DeployedApp
 from diegod.deploy.apps.targets import push_targets
 from diegod.deploy.compose.deployed import active_part, find_project, model_of

@@ -61,6 +61,8 @@ class Plan:
     notes: tuple[str, ...] = ()  # sentences that describe the next steps
     refusal: str = ""  # why apply would be rejected; if set, the other fields do not apply
     kind: str = "lrp"
+    #: Of an app: the manual changes that remain. `old` is the manifest's value.
+    retained: tuple[FieldChange, ...] = ()
 
     @property
     def changes_something(self) -> bool:

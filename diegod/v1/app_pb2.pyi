@@ -177,8 +177,11 @@ class ReleaseSource(_message.Message):
     COMMANDS_FIELD_NUMBER: _builtins.int
     BUILD_FIELD_NUMBER: _builtins.int
     MANIFEST_FIELD_NUMBER: _builtins.int
+    FILES_FIELD_NUMBER: _builtins.int
     description: _builtins.str
     """That of the push that made the image"""
+    files: _builtins.str
+    """DOMAIN/HASH of the source's files, for `diegod plan`. Empty: unknown, or no source"""
     @_builtins.property
     def commands(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """Those of the Procfile or the builder, by process type"""
@@ -198,10 +201,11 @@ class ReleaseSource(_message.Message):
         commands: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
         build: Global___BuildConfig | None = ...,
         manifest: Global___ManifestFile | None = ...,
+        files: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "manifest", b"manifest"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "commands", b"commands", "description", b"description", "manifest", b"manifest"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "commands", b"commands", "description", b"description", "files", b"files", "manifest", b"manifest"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -415,6 +419,9 @@ class AppConfig(_message.Message):
     OWN_VARIABLES_FIELD_NUMBER: _builtins.int
     ADOPTED_ROUTES_FIELD_NUMBER: _builtins.int
     ORIGINAL_FIELD_NUMBER: _builtins.int
+    DATABASES_FIELD_NUMBER: _builtins.int
+    GENERATED_SECRETS_FIELD_NUMBER: _builtins.int
+    REFERENCES_FIELD_NUMBER: _builtins.int
     release_command: _builtins.str
     """A shell command that runs once before the rollout. Empty: none"""
     no_route: _builtins.bool
@@ -485,6 +492,18 @@ class AppConfig(_message.Message):
     def original(self) -> Global___AppOriginal:
         """Set on a copy of an existing app. The manifest adds no secrets or schedules to it"""
 
+    @_builtins.property
+    def databases(self) -> _containers.RepeatedCompositeFieldContainer[Global___AppDatabase]:
+        """Only in `manifest`: the databases that a push creates and binds"""
+
+    @_builtins.property
+    def generated_secrets(self) -> _containers.RepeatedCompositeFieldContainer[Global___GeneratedSecret]:
+        """Only in `manifest`"""
+
+    @_builtins.property
+    def references(self) -> _containers.RepeatedCompositeFieldContainer[Global___VariableReference]:
+        """Each release puts their present values into `secrets` or `environment_variables`"""
+
     def __init__(
         self,
         *,
@@ -509,14 +528,131 @@ class AppConfig(_message.Message):
         own_variables: _abc.Iterable[_builtins.str] | None = ...,
         adopted_routes: _abc.Iterable[_builtins.str] | None = ...,
         original: Global___AppOriginal | None = ...,
+        databases: _abc.Iterable[Global___AppDatabase] | None = ...,
+        generated_secrets: _abc.Iterable[Global___GeneratedSecret] | None = ...,
+        references: _abc.Iterable[Global___VariableReference] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "manifest", b"manifest", "original", b"original", "routes", b"routes"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_routes", b"adopted_routes", "backend", b"backend", "build", b"build", "database_variables", b"database_variables", "environment_variables", b"environment_variables", "is_copy", b"is_copy", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "original", b"original", "own_variables", b"own_variables", "processes", b"processes", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_routes", b"adopted_routes", "backend", b"backend", "build", b"build", "database_variables", b"database_variables", "databases", b"databases", "environment_variables", b"environment_variables", "generated_secrets", b"generated_secrets", "is_copy", b"is_copy", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "original", b"original", "own_variables", b"own_variables", "processes", b"processes", "references", b"references", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___AppConfig: _TypeAlias = AppConfig  # noqa: Y015
+
+@_typing.final
+class AppDatabase(_message.Message):
+    """A database that a manifest declares. An empty option means the default."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    ENGINE_FIELD_NUMBER: _builtins.int
+    VARIABLE_FIELD_NUMBER: _builtins.int
+    SCHEME_FIELD_NUMBER: _builtins.int
+    MEMORY_MB_FIELD_NUMBER: _builtins.int
+    SIZE_MB_FIELD_NUMBER: _builtins.int
+    EXTENSIONS_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    engine: _builtins.str
+    variable: _builtins.str
+    """For its URL"""
+    scheme: _builtins.str
+    """Of its URL"""
+    memory_mb: _builtins.int
+    size_mb: _builtins.int
+    @_builtins.property
+    def extensions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        engine: _builtins.str = ...,
+        variable: _builtins.str = ...,
+        scheme: _builtins.str = ...,
+        memory_mb: _builtins.int = ...,
+        size_mb: _builtins.int = ...,
+        extensions: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["engine", b"engine", "extensions", b"extensions", "memory_mb", b"memory_mb", "name", b"name", "scheme", b"scheme", "size_mb", b"size_mb", "variable", b"variable"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AppDatabase: _TypeAlias = AppDatabase  # noqa: Y015
+
+@_typing.final
+class GeneratedSecret(_message.Message):
+    """A variable that gets a random value once. The value is a key of the secret generated_APP."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    class _Encoding:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _EncodingEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[GeneratedSecret._Encoding.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        HEX: GeneratedSecret._Encoding.ValueType  # 0
+        BASE64: GeneratedSecret._Encoding.ValueType  # 1
+        BASE64URL: GeneratedSecret._Encoding.ValueType  # 2
+
+    class Encoding(_Encoding, metaclass=_EncodingEnumTypeWrapper): ...
+    HEX: GeneratedSecret.Encoding.ValueType  # 0
+    BASE64: GeneratedSecret.Encoding.ValueType  # 1
+    BASE64URL: GeneratedSecret.Encoding.ValueType  # 2
+
+    VARIABLE_FIELD_NUMBER: _builtins.int
+    ENCODING_FIELD_NUMBER: _builtins.int
+    BYTES_FIELD_NUMBER: _builtins.int
+    variable: _builtins.str
+    encoding: Global___GeneratedSecret.Encoding.ValueType
+    bytes: _builtins.int
+    """0: 32"""
+    def __init__(
+        self,
+        *,
+        variable: _builtins.str = ...,
+        encoding: Global___GeneratedSecret.Encoding.ValueType = ...,
+        bytes: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bytes", b"bytes", "encoding", b"encoding", "variable", b"variable"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___GeneratedSecret: _TypeAlias = GeneratedSecret  # noqa: Y015
+
+@_typing.final
+class VariableReference(_message.Message):
+    """A variable whose value is a part of a database binding, or of the app's address."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    VARIABLE_FIELD_NUMBER: _builtins.int
+    SOURCE_FIELD_NUMBER: _builtins.int
+    PART_FIELD_NUMBER: _builtins.int
+    variable: _builtins.str
+    source: _builtins.str
+    """The variable with the binding's URL, or "app" """
+    part: _builtins.str
+    """Such as "host" or "url" """
+    def __init__(
+        self,
+        *,
+        variable: _builtins.str = ...,
+        source: _builtins.str = ...,
+        part: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["part", b"part", "source", b"source", "variable", b"variable"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___VariableReference: _TypeAlias = VariableReference  # noqa: Y015
 
 @_typing.final
 class AppOriginal(_message.Message):

@@ -412,6 +412,7 @@ class GitResult(_message.Message):
     URLS_FIELD_NUMBER: _builtins.int
     NEEDS_BUILDER_FIELD_NUMBER: _builtins.int
     TREE_FIELD_NUMBER: _builtins.int
+    NEEDS_FIELD_NUMBER: _builtins.int
     state: Global___GitDeployment.State.ValueType
     """As the task has reported it"""
     failure_reason: _builtins.str
@@ -422,6 +423,10 @@ class GitResult(_message.Message):
     """The hash of all that the build depends on, which can be more than the app's directory"""
     @_builtins.property
     def urls(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def needs(self) -> _app_pb2.AppConfig:
+        """It failed because only an operator can provide these `databases` and `generated_secrets`"""
+
     def __init__(
         self,
         *,
@@ -431,10 +436,11 @@ class GitResult(_message.Message):
         urls: _abc.Iterable[_builtins.str] | None = ...,
         needs_builder: _builtins.bool = ...,
         tree: _builtins.str = ...,
+        needs: _app_pb2.AppConfig | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["needs", b"needs"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["failure_reason", b"failure_reason", "needs_builder", b"needs_builder", "release", b"release", "state", b"state", "tree", b"tree", "urls", b"urls"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["failure_reason", b"failure_reason", "needs", b"needs", "needs_builder", b"needs_builder", "release", b"release", "state", b"state", "tree", b"tree", "urls", b"urls"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -9,6 +9,8 @@ from hypothesis import strategies as st
 
 from diegod.client.sources import SourceError
 from diegod.client.sources.patterns import PatternError, docker_patterns, git_patterns
+from diegod.models.validation.field_rules import environment
+from diegod.specs.apps.app_json import read_app_json
 from diegod.specs.apps.manifest import read_manifest
 from diegod.specs.apps.manifest_variables import read_variables
 from diegod.specs.apps.procfile import ProcfileError, parse_procfile
@@ -20,6 +22,8 @@ from tests.unit.client.sources.trees import git, uploaded, write_files
 
 MANIFEST = (Path(__file__).parents[1] / "unit/specs/apps/manifest.yml").read_bytes()
 SETTINGS = (Path(__file__).parents[1] / "unit/specs/apps/manifest_settings.yml").read_bytes()
+RESOURCES = (Path(__file__).parents[1] / "unit/specs/apps/manifest_resources.yml").read_bytes()
+APP_JSON = b'{"env": {"A": {"value": 1}, "B": {"generator": "secret"}}, "addons": [{"plan": "a"}]}'
 PROCFILE = b"# a\nweb: cd a && A='b c' gunicorn a:b -b \":${PORT:-80}\" 2>&1\nrelease: ./migrate\n"
 IGNORE_FILE = b"# a\n*.py[cod]\n/a/**/b/\n!a/[[:alpha:]-z]?\\ \n**.log\n!.env\n"
 DOCKERFILE = b'FROM a\nCOPY --chown=1 a/* \\\n .env /\nADD ["a/b", "/"]\n'
@@ -35,13 +39,17 @@ def check_manifest(text):
     assert manifest.applications or manifest.errors or not manifest.is_cloud_foundry
 
 
-@given(damaged([MANIFEST, SETTINGS]))
+@given(damaged([MANIFEST, SETTINGS, RESOURCES]))
 def test_a_damaged_manifest_is_parsed_or_rejected(content):
     with suppress(TextError):
         check_manifest(plain_text(content))
 
 
-@given(st.sampled_from([MANIFEST.decode(), SETTINGS.decode()]), st.sampled_from(VALUES), st.data())
+@given(
+    st.sampled_from([MANIFEST, SETTINGS, RESOURCES]).map(bytes.decode),
+    st.sampled_from(VALUES),
+    st.data(),
+)
 def test_a_manifest_with_a_wrong_value_is_parsed_or_rejected(text, value, data):
     line = data.draw(st.sampled_from(text.splitlines()))
     check_manifest(text.replace(line, f"{line.partition(':')[0]}: {value}", 1))
@@ -51,6 +59,13 @@ def test_a_manifest_with_a_wrong_value_is_parsed_or_rejected(text, value, data):
 def test_a_damaged_variable_file_is_parsed_or_rejected(content):
     with suppress(TextError, DocumentError):
         assert all(isinstance(each, str) for each in read_variables(plain_text(content)).values())
+
+
+@given(damaged([APP_JSON]))
+def test_a_damaged_app_json_gives_valid_variables(content):
+    found = read_app_json(content.decode(errors="replace"))
+    assert not [*environment("", found.variables)]
+    assert all(map(str.isprintable, (*found.notes, *(each.name for each in found.add_ons))))
 
 
 @given(damaged([PROCFILE]))

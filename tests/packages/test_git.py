@@ -81,7 +81,7 @@ def test_the_tutorial_deploys_a_repository_with_https_on_the_smallest_server(sit
     follow(site, "docs/tutorial/server.md", "## Create the cluster", on="laptop")
     app_sources.start_package_index(site, laptop)
     laptop.run("diegod domain allow shop-previews packages")
-    app_sources.write_files(laptop)
+    app_sources.write_files(laptop, "manifest.yml")
 
     with ThreadPoolExecutor() as reader:
         reader.submit(add_deploy_key, laptop, forge)

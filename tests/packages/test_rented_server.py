@@ -130,11 +130,10 @@ def test_the_readme_deploys_an_app_with_a_database_on_debian_13(site, stack, tmp
     with server.network.entered():
         acme.resolve_all("")
     cloud.serve_dns("apps.example.com")
-    init, create, push = steps("README.md", "## Deploy an app with a database", on="laptop")
+    init, push = steps("README.md", "## Deploy an app with a database", on="laptop")
     check_setup(laptop, init.command)
     start_package_index(site, laptop)
     start_shop(laptop)
-    print(create.run(site))
     name = "visits.apps.example.com"
     assert f"{name} has no valid certificate" in laptop.run(push.command, timeout_s=1200).stderr
 

@@ -91,7 +91,7 @@ def test_the_tutorial_sets_up_three_servers_with_a_database_and_backups(site, st
 
     start_package_index(site, laptop)
     laptop.run("diegod bbs transfer m2")
-    write_files(laptop)
+    write_files(laptop, "manifest.yml")
     list(read(site, "database"))
     start_vault(site, cloud)
     laptop.run("diegod bbs transfer m3")

@@ -6,6 +6,7 @@ from typing import Any
 
 from diegod.models.network.route_option_text import OPTION_NAMES
 from diegod.specs.apps.manifest_processes import AUTOSCALE_KEYS, CHECKS, SECONDS_KEYS, UPDATE_ORDERS
+from diegod.specs.apps.manifest_resources import ADDRESS_PARTS, BINDING_PARTS, ENCODINGS
 from diegod.specs.apps.manifest_route_options import CLOUD_FOUNDRY_OPTIONS
 from diegod.specs.apps.manifest_volumes import MOUNT_SWITCHES
 
@@ -71,6 +72,9 @@ _APPLICATION = {
     "sidecars": _list(_ref("sidecar")),
     "schedules": _list(_ref("schedule")),
     "services": _list(_ref("service"), "string"),
+    "databases": _list(_ref("database"), "string"),
+    "generated-secrets": _list(_ref("generated-secret"), "string"),
+    "references": _mapping({}, additionalProperties=_ref("reference")),
     **_keys("ignored", "declared-services", "stack", "metadata", "lifecycle"),
     **_keys("ignored", "features", "cnb-credentials"),
 }
@@ -97,6 +101,8 @@ _ROUTE = {
     "options": _ref("options"),
 }
 _SERVICE = _keys("text", "name", "as", "scheme") | _keys("ignored", "binding_name", "parameters")
+_DATABASE = _keys("text", "name", "engine", "as", "scheme") | _keys("size", "memory", "size")
+_SECRET = {"name": _ref("text"), "encoding": _choice(*ENCODINGS), "bytes": _ref("count")}
 _SIDECAR = _keys("text", "name", "command") | {"process_types": _ref("texts")}
 _SCHEDULE = _keys("text", "name", "cron", "command")
 _AUTOSCALE = {
@@ -121,7 +127,12 @@ SCHEMA: Schema = {
             _AUTOSCALE | {"target-rps": _scalar("[0-9.]+", "number")}, "max-instances"
         ),
         "build": _mapping(_BUILD | _STEPS | _ENVIRONMENT | {"builder": _ref("text")}),
+        "database": _mapping(
+            _DATABASE | {"extensions": _ref("texts")}, "name", type=["object", "string"]
+        ),
+        "generated-secret": _mapping(_SECRET, "name", type=["object", "string"]),
         "options": _mapping(_OPTIONS),
+        "reference": _scalar(rf".+\.({'|'.join(dict.fromkeys((*BINDING_PARTS, *ADDRESS_PARTS)))})"),
         "route": _mapping(_ROUTE, "route", type=["object", "string"]),
         "schedule": _mapping(
             _SCHEDULE | {"time-zone": _ref("text"), "timeout": _ref("duration")}, *_SCHEDULE

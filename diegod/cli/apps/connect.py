@@ -42,7 +42,8 @@ async def connect(
     then follows the first deployment.
 
     A commit can use only the secrets, volumes, databases and host names that the app already has.
-    To attach more, repeat the command with their flags. The file of --manifest is in the app's
+    To attach more, repeat the command with their flags. It also creates the databases and secrets
+    that the manifest declares, except with --detach. The file of --manifest is in the app's
     directory in the repository.
 
     Examples:
@@ -92,7 +93,7 @@ async def connect(
             reply = await await_access(session, client, reply.connection)
             if request.statuses.ByteSize() and (why := await status_error(client, reply)):
                 session.warn(f"warning: cannot post a commit's status: {why}")
-        await follow(session, client, reply, flags)
+        await follow(session, client, reply, flags, provides=True)
 
 
 def _print_setup(session: Session, reply: GitReply) -> None:

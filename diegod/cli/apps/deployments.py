@@ -83,13 +83,20 @@ async def deploy(
 
 
 async def follow(
-    session: Session, client: "Client", reply: GitReply, flags: DeploymentFlags, branch: str = ""
+    session: Session,
+    client: "Client",
+    reply: GitReply,
+    flags: DeploymentFlags,
+    branch: str = "",
+    *,
+    provides: bool = False,
 ) -> None:
-    """Follow a deployment.
+    """Follow a deployment. `provides`: create the databases and secrets that its commit declares.
 
-    Only its task can detect a Dockerfile, so the builder grant is offered after the task fails.
+    Only its task can read the source, so that and the builder grant follow the task's failure.
     """
     from diegod.deploy.apps.builder_grant import offer_builder  # slow to import
+    from diegod.deploy.git.connecting import provide_declared
 
     name, domain = reply.connection.app, reply.connection.domain
     target = find_branch(reply.connection, branch) or reply.connection.branch
@@ -107,6 +114,10 @@ async def follow(
             name, domain=domain, branch=branch, options=flags.request(), cause=_CAUSE
         )
         last = await follow_deployment(session, client, reply, branch)
+    if provides and last.result.HasField("needs"):
+        connection = (await client.git.get(name, domain=domain)).connection
+        reply = await provide_declared(session, client, connection, last.result.needs)
+        last = await follow_deployment(session, client, reply)
     if why := last.result.failure_reason:
         raise CliError(f"commit {last.commit.id[:7]} is not deployed: {why}", FAILED)
     print_reply(session, await client.git.get(name, domain=domain))

@@ -24,7 +24,7 @@ from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
 from diegod.cli.terminal.verbs import WorkDomainOption, single, verb
-from diegod.deploy.apps.targets import push_targets
+from diegod.deploy.apps.targets import PushTarget, push_targets
 from diegod.models import limits
 from diegod.models.hints.units import number_for
 
@@ -99,7 +99,8 @@ async def push(
     # --help does not need the builders.
     from diegod.deploy.apps.database_requests import requested_bindings
     from diegod.deploy.apps.dry_run import plan_push
-    from diegod.deploy.apps.pushing import PushOptions, push_app
+    from diegod.deploy.apps.push_inputs import PushOptions
+    from diegod.deploy.apps.pushing import push_app
     from diegod.deploy.apps.url_check import url_warnings
 
     options = PushOptions(
@@ -112,15 +113,7 @@ async def push(
         allow_5xx=allow_5xx,
         grant=grant_answer(grant),
     )
-    private = (*(config_flags.variables.env_file or ()), *(manifest_flags.vars_file or ()))
-    targets = [
-        replace(each, private_files=(*each.private_files, *private))
-        for each in push_targets(session, directory or Path(), name, manifest_flags.options())
-    ]
-    if len(targets) > 1 and config_flags.web.route:
-        raise CliError("--route applies to one application. Select it with --name", USAGE)
-    if len(targets) > 1 and config_flags.volume:
-        raise CliError("-v applies to one application. Select it with --name", USAGE)
+    targets = selected_targets(session, directory or Path(), name, config_flags, manifest_flags)
     if dry_run:
         for target in targets:
             expiring = bool(options.expires_in_ms)
@@ -139,6 +132,25 @@ async def push(
             for warning in await asyncio.to_thread(check):
                 session.warn(warning)
             print_result(session, result)
+
+
+def selected_targets(
+    session: Session,
+    directory: Path,
+    name: str,
+    config_flags: ConfigFlags,
+    manifest_flags: ManifestFlags,
+) -> list[PushTarget]:
+    private = (*(config_flags.variables.env_file or ()), *(manifest_flags.vars_file or ()))
+    targets = [
+        replace(each, private_files=(*each.private_files, *private))
+        for each in push_targets(session, directory, name, manifest_flags.options())
+    ]
+    if len(targets) > 1 and config_flags.web.route:
+        raise CliError("--route applies to one application. Select it with --name", USAGE)
+    if len(targets) > 1 and config_flags.volume:
+        raise CliError("-v applies to one application. Select it with --name", USAGE)
+    return targets
 
 
 def _expiry_ms(text: str, name: str) -> int | None:

@@ -37,14 +37,16 @@ async def rm(
 ) -> int:
     """Remove an app with its releases, processes and schedules.
 
-    Volumes, secrets and databases are not removed, but the app's database roles are disabled. Asks
-    for confirmation on a terminal. To free the disk space of its releases now: diegod image prune
+    Volumes, secrets and databases remain, except the databases that were created for an expiring
+    copy. The app's database roles are disabled. Asks for confirmation on a terminal.
+    To free the disk space of its releases now: diegod image prune
 
     Examples:
         # Remove a preview from a pipeline
         diegod app rm pr-42 --yes --force
     """
-    from diegod.deploy.databases.app_roles import revoke_unused  # slow to import
+    from diegod.deploy.apps.expiring_databases import remove_expired  # slow to import
+    from diegod.deploy.databases.app_roles import revoke_unused
 
     async with session.client() as client:
         found = await find_app(client, app_name(name))
@@ -69,7 +71,9 @@ async def rm(
             )
         if volumes := sorted({use.volume for lrp in found.lrps for use in lrp.needs.volumes}):
             session.say(f"its volumes remain: {', '.join(volumes)}. See diegod volume rm")
-        if databases := app_bindings(usable_release(found).config, name):
+        config = usable_release(found).config
+        is_expiring = found.app.HasField("expires_at") and config.manifest.databases and not detach
+        if (databases := app_bindings(config, name)) and not is_expiring:
             session.say(f"its databases remain: {', '.join(databases)}. See diegod db rm")
         if databases and detach:
             session.say(f"to disable its role after it has stopped: diegod db unbind NAME {name}")
@@ -77,6 +81,8 @@ async def rm(
             waits = (wait_until_gone(session, client, lrp, removed=True) for lrp in found.lrps)
             await asyncio.gather(*waits)
             await revoke_unused(session, client, domain, name)
+        if is_expiring:
+            await remove_expired(session, client, domain)
     if session.output not in (Output.TABLE, Output.WIDE):
         print_row(session, _VIEW, found.app)
     return 0

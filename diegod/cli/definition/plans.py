@@ -12,13 +12,11 @@ from diegod.models.hints.printable import one_line
 from diegod.specs.plan import Plan
 from diegod.views.tables import RecordView
 
-#: The exit status of `plan --exit-code` if apply would change something.
+#: The exit status of `plan --exit-code` if something would change.
 WOULD_CHANGE = 10
 ExitCodeOption = Annotated[
     bool,
-    typer.Option(
-        "--exit-code", help=f"Exit with status {WOULD_CHANGE} if apply would change something."
-    ),
+    typer.Option("--exit-code", help=f"Exit with status {WOULD_CHANGE} if something would change."),
 ]
 
 
@@ -37,6 +35,7 @@ def print_plans(session: Session, plans: Sequence[Plan], apply: str) -> None:
 
 
 def _form(plan: Plan) -> dict[str, Any]:
+    retained = [{"path": c.path, "value": c.new, "declared": c.old} for c in plan.retained]
     return {
         "kind": plan.kind,
         "name": plan.name,
@@ -55,7 +54,7 @@ def _form(plan: Plan) -> dict[str, Any]:
         ],
         "notes": list(plan.notes),
         "refusal": plan.refusal,
-    }
+    } | ({"retained": retained} if plan.kind == "app" else {})
 
 
 _VIEW: RecordView[Plan] = RecordView(columns=[], name=lambda plan: plan.name, form=_form)

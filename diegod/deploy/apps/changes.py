@@ -20,7 +20,7 @@ from diegod.models.errors import Reason
 from diegod.models.lifecycle.autoscaling import policy_text
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.field_rules import shortened
-from diegod.specs.apps.bindings import add_framework_variables
+from diegod.specs.apps.bindings import add_derived_variables
 from diegod.specs.apps.config import changed_variables, merge_environment, unset_variables
 from diegod.specs.apps.copy_values import record_own_variables
 from diegod.specs.apps.rollback import (
@@ -129,7 +129,7 @@ async def change_variables(
         for note in unset_variables(release.config, unset):
             caller.note(f"note: {note}")
         merge_environment(release.config, given)
-        for note in add_framework_variables(release.config, name):
+        for note in add_derived_variables(release.config, name):
             caller.note(f"note: {note}")
         own = record_own_variables(release.config, given) if release.config.is_copy else ()
         if not (changed := sorted({*changed_variables(current.config, release.config), *own})):

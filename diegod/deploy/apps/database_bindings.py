@@ -82,7 +82,7 @@ async def _release(
         base = _base(locked)
         release = copy_of(base, f"bind {database}")
         change(release.config)
-        for note in bindings.add_framework_variables(release.config, app):
+        for note in bindings.add_derived_variables(release.config, app):
             caller.warn(f"warning: {note}")
         async with roles_for(locked, release.config):
             if not (changed := changed_variables(base.config, release.config)):

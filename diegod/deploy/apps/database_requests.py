@@ -11,8 +11,9 @@ from diegod.models.databases.names import is_valid_name
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
-from diegod.specs.apps.bindings import NO_BROKER, BindingRequest
+from diegod.specs.apps.bindings import BindingRequest
 from diegod.specs.databases.binding_values import SQL_VARIABLE, scheme_problems, variable_problems
+from diegod.v1.app_pb2 import AppConfig
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -49,15 +50,22 @@ def _parse(text: str) -> BindingRequest:
 
 
 async def existing_databases(
-    caller: Caller, client: "Client", requests: Sequence[BindingRequest]
+    caller: Caller,
+    client: "Client",
+    requests: Sequence[BindingRequest],
+    manifest: AppConfig | None = None,
 ) -> list[BindingRequest]:
-    """Return the requests with their engines. A missing database of --db is a DeployError."""
+    """Return the requests with their engines. A missing database of --db is a DeployError.
+
+    A missing database that the manifest declares is omitted, because the push creates it.
+    """
+    declared = {each.name for each in (manifest or AppConfig()).databases}
     domain, found = caller_domain(client), []
     known = {x.name: x for x in await list_databases(client, domain)} if requests else {}
-    for each in requests:
+    for each in (x for x in requests if x.database in known or x.database not in declared):
         if each.place and each.database not in known:
-            why = f"{each.database} is not a database of domain {domain}. To use another one, "
-            why += f"edit the manifest. For any other service, {NO_BROKER}"
+            why = f"{each.database} is not a database of domain {domain}, and there is no service "
+            why += "broker. If it should be a new database, move it to `databases`"
             caller.warn(f"warning: {each.place}: services: {why}")
         else:
             database = known.get(each.database) or await find_database(client, each.database)

@@ -8,12 +8,13 @@ from diegod.contracts.builder import BuildError
 from diegod.deploy.apps.container_data import with_data_volumes
 from diegod.deploy.apps.originals import as_copy
 from diegod.deploy.apps.preparation import PreparedPush, prepare_push
+from diegod.deploy.apps.resources import plan_resources
 from diegod.deploy.apps.targets import PushTarget
 from diegod.engines.builtin import DEFAULT_ENGINE
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.validation.release_rules import config_problems
-from diegod.specs.apps.bindings import NO_BROKER, BindingRequest, has_variable
+from diegod.specs.apps.bindings import BindingRequest, has_variable
 from diegod.specs.apps.config import commands_of
 from diegod.v1.app_pb2 import AppConfig
 
@@ -50,15 +51,16 @@ def plan_push(
         why = f"{target.name} then gets the protection of its routes"
         notes.insert(0, f"This assumes that the app {target.original} exists. {why}.")
     # The engines are unknown here. The builder's notes assume that one database is PostgreSQL.
-    primary = [x for x in bindings if x.variable in ("", DEFAULT_ENGINE.variable)]
+    declared = {each.name for each in (target.manifest or AppConfig()).databases}
+    others = [each for each in bindings if each.database not in declared]
+    primary = [x for x in others if x.variable in ("", DEFAULT_ENGINE.variable)]
     assumed = [replace(each, engine=DEFAULT_ENGINE, scheme="") for each in primary[:1]]
-    prepared = prepare_push(target, None, flags, unset)
-    if assumed and not has_variable(prepared.config, DEFAULT_ENGINE.variable):
-        prepared = prepare_push(target, None, flags, unset, bindings=assumed)
+    if any(has_variable(x, DEFAULT_ENGINE.variable) for x in (flags, target.manifest or flags)):
+        assumed = []
+    added = plan_resources(target, None, flags, unset, assumed, {})
+    prepared = prepare_push(target, None, added.flags, unset, bindings=added.bindings)
     prepared = with_data_volumes(prepared, target.name, "", expires=expires)
-    notes += prepared.notes
-    if services := ", ".join(each.database for each in bindings if each.place):
-        notes.append(f"Of the services ({services}), only databases are bound: {NO_BROKER}.")
+    notes += (*prepared.notes, *added.notes)
     if problems := [str(each) for each in config_problems("config", prepared.config)]:
         raise DeployError(Reason.INVALID_REQUEST, "the app cannot be deployed", problems)
     plan, source = prepared.plan, prepared.source
@@ -73,7 +75,7 @@ def plan_push(
         files=len(source.paths()) if source else 0,
         size_bytes=source.size if source else 0,
         notes=notes,
-        databases=[*dict.fromkeys(each.database for each in bindings)],
+        databases=[*dict.fromkeys(each.database for each in (*bindings, *added.bindings))],
     )
 
 

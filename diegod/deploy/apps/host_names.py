@@ -16,7 +16,7 @@ from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.network.host_names import hostname_problems, split_route
-from diegod.specs.apps.config import AppConfigError
+from diegod.specs.apps.config import AppConfigError, changed_variables
 from diegod.specs.apps.copy_access import protect_copy
 from diegod.specs.apps.route_protection import routes_of_host
 from diegod.specs.apps.web_routes import set_exposure, web_routes
@@ -99,4 +99,11 @@ async def _store(app: LockedApp, web: DesiredLrp, before: AppConfig, after: AppC
     await warn_about_routes(app.caller, app.client, None, stored)
     if stored.definition_revision != web.definition_revision:  # a route makes its port private
         await wait_for_lrps(app, [stored])
-    return await served_urls(app, stored)
+    urls, current = await served_urls(app, stored), app.require_release()
+    release = copy_of(current, "new address")
+    deployment = Deployment(app, release, current.config)
+    await deployment.follow_address()
+    if changed := changed_variables(current.config, release.config):
+        app.step(f"Updating {', '.join(changed)}")
+        await deployment.deploy(with_release_command=False, allow_5xx=True)
+    return urls

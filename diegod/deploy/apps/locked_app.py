@@ -10,7 +10,7 @@ from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
 from diegod.specs.apps.bindings import switched_databases
-from diegod.v1.app_pb2 import AppConfig, Release
+from diegod.v1.app_pb2 import AppConfig, GetAppReply, Release
 from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:
@@ -69,9 +69,11 @@ class LockedApp:
 
     async def lrps(self) -> dict[str, DesiredLrp]:
         """Return its LRPs with their definitions, by name."""
-        rows = (await self.client.apps.get(self.name, domain=self.domain)).lrps
-        return {
-            name_of(row): (await self.client.lrps.get(row.process_guid)).desired_lrp
-            for row in rows
-            if not row.removing
-        }
+        return await app_lrps(
+            self.client, await self.client.apps.get(self.name, domain=self.domain)
+        )
+
+
+async def app_lrps(client: "Client", found: GetAppReply) -> dict[str, DesiredLrp]:
+    rows = (each for each in found.lrps if not each.removing)
+    return {name_of(row): (await client.lrps.get(row.process_guid)).desired_lrp for row in rows}

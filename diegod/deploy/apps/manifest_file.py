@@ -11,7 +11,7 @@ from diegod.models import limits
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.v1.app_pb2 import ManifestFile
-from diegod.world.text_files import TextError, read_text
+from diegod.world.text_files import TextError, optional_text, read_text
 
 if TYPE_CHECKING:
     from diegod.specs.apps.manifest import CloudFoundryManifest
@@ -64,6 +64,14 @@ class ManifestOptions:
             if not equals:
                 raise DeployError(Reason.INVALID_REQUEST, f'--var: "{text}" is not NAME=VALUE')
         return variables
+
+
+def is_manifest(path: Path) -> bool:
+    """Whether this file is a manifest, and not a spec file. A pipe can be read only once."""
+    from diegod.specs.apps.manifest import read_manifest  # slow to import
+
+    text = optional_text(path, limits.APP_FILE_BYTES_MAX) if path.is_file() else None
+    return text is not None and read_manifest(text).is_cloud_foundry
 
 
 def read_app_file(path: Path) -> str:

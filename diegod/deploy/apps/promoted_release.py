@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from copy import deepcopy
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -9,19 +10,23 @@ from diegod.deploy.apps.database_requests import existing_databases, requested_b
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.originals import as_copy
 from diegod.deploy.apps.releasing import copy_of
+from diegod.deploy.apps.resources import checked_resources
 from diegod.deploy.apps.source_identity import SourceIdentity
 from diegod.deploy.apps.targets import PushTarget, entry_target
 from diegod.deploy.caller import Caller
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
+from diegod.specs.apps.bindings import check_references
 from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.manifest import MANIFEST_NAMES, read_manifest
 from diegod.specs.apps.promotion import manifest_commands, promoted_config
 from diegod.v1.app_pb2 import AppConfig, ManifestFile, Release
 
 
-async def promoted_release(app: LockedApp, source: Release, name: str) -> tuple[Release, list[str]]:
-    """Return the app's new release, with the image of `source`, and notes. Raises DeployError.
+async def promoted_release(
+    app: LockedApp, source: Release, name: str
+) -> tuple[Release, list[str], AppConfig]:
+    """Return the app's new release, notes, and what to `provide` for it. Raises DeployError.
 
     `name` is that of the source's app, for messages.
     """
@@ -30,7 +35,7 @@ async def promoted_release(app: LockedApp, source: Release, name: str) -> tuple[
     release = copy_of(
         current, f"{source.source.description}, promoted from {name} v{source.number}"
     )
-    flags = None
+    flags = AppConfig()
     if (target := _push_target(app.caller, source, current)) is None:
         flags, target = manifest_commands(current.config), PushTarget(app.name, Path())
         if source.source.manifest.text or current.config.manifest.ByteSize():
@@ -43,13 +48,21 @@ async def promoted_release(app: LockedApp, source: Release, name: str) -> tuple[
         target, notes = as_copy(target, current.config, AppConfig(), schedules)
     is_preview = target.is_renamed or found.app.HasField("expires_at")
     requests = requested_bindings(app.caller, (), target.services, is_preview=is_preview)
-    bindings = await existing_databases(app.caller, app.client, requests)
+    bindings = await existing_databases(app.caller, app.client, requests, target.manifest)
+    target = replace(target, is_promoted=True)
+    added = await checked_resources(app.client, target, current, flags, (), bindings)
     try:
         config, merge_notes = promoted_config(
-            source, current, target.manifest, flags=flags, bindings=bindings, lrps=found.lrps
+            source,
+            current,
+            target.manifest,
+            flags=added.flags,
+            bindings=added.bindings,
+            lrps=found.lrps,
         )
     except AppConfigError as error:
         raise DeployError(Reason.INVALID_REQUEST, f"nothing was deployed: {error}") from None
+    check_references(config, current.config)
     release.config.CopyFrom(config)
     release.image, release.builder = source.image, source.builder
     release.ClearField("commit")
@@ -62,7 +75,7 @@ async def promoted_release(app: LockedApp, source: Release, name: str) -> tuple[
     # The checkouts of both apps can push it afterwards.
     identity = SourceIdentity(source.source_ids, aliases=current.source_ids)
     release.source_ids[:] = identity.merged_with(current.source_ids)
-    return release, [*notes, *merge_notes]
+    return release, [*notes, *merge_notes, *added.notes], added.needs
 
 
 def _own_file(release: Release) -> ManifestFile | None:

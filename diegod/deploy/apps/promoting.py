@@ -10,6 +10,7 @@ from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.apps.promoted_release import promoted_release
 from diegod.deploy.apps.pushing import check_web_remains
 from diegod.deploy.apps.releasing import Deployment
+from diegod.deploy.apps.resources import provide
 from diegod.deploy.apps.result import DeployedApp, finish_deployment
 from diegod.deploy.apps.source_identity import SourceIdentity
 from diegod.deploy.caller import Caller
@@ -57,10 +58,13 @@ async def promote_app(
         _check_project(source, current, names)
         app.step(f"Promoting release {source.number} of {source_name} to {target_name}")
         app.detail(source.source.description)
-        release, notes = await promoted_release(app, source, source_name)
+        release, notes, needs = await promoted_release(app, source, source_name)
+        deployment = Deployment(app, release, current.config)
+        await deployment.follow_address()
         _check_build(source, current, release, names)
-        check_web_remains(app, release.config)
+        check_web_remains(current.config, release.config)
         lines = [*differences(source, release, names), *effects(current.config, release.config)]
+        lines += (f"This creates or updates the database {each.name}" for each in needs.databases)
         lines += (f"note: {each}" for each in (*notes, *_state_notes(found, app, source_name)))
         confirm(lines)
         for line in lines:
@@ -74,8 +78,8 @@ async def promote_app(
         ):
             caller.note(f"{target_name}: no change, because it already has this release")
             return await finish_deployment(app)
+        await provide(app, needs)
         async with roles_for(app, release.config):
-            deployment = Deployment(app, release, current.config)
             await deployment.deploy(with_release_command=with_release_command, allow_5xx=allow_5xx)
         if is_copied and release.builder:
             await wait_for_second_copy(app, release.image)

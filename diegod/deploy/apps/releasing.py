@@ -10,6 +10,7 @@ from diegod.deploy.apps.added_volumes import check_running_files, retain_running
 from diegod.deploy.apps.database_moments import take_moments
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.preflight import check_definitions
+from diegod.deploy.apps.process_definitions import process_definitions, set_address
 from diegod.deploy.apps.rollout import roll_out
 from diegod.deploy.apps.sampling import sample_app
 from diegod.deploy.apps.sizing import check_release_task, check_sizes, process_memory
@@ -22,9 +23,9 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.release_rules import config_problems
 from diegod.specs.apps.bindings import app_bindings
-from diegod.specs.apps.config import AppConfigError
-from diegod.specs.apps.definitions import has_own_image, lrp_definitions, release_task
+from diegod.specs.apps.definitions import has_own_image, release_task
 from diegod.specs.apps.live_release import runs_release
+from diegod.specs.apps.own_address import refers_to_address
 from diegod.specs.apps.process_checks import has_default_checks, start_page_request
 from diegod.specs.apps.rollback import migration_notes, restore_commands, restore_hint
 from diegod.status.workload_texts import failure_text
@@ -58,7 +59,7 @@ class Deployment:
             app = replace(self.app, client=cached)
             present = await app.lrps()
             definitions = await self._definitions(cached, present)
-            await check_definitions(app, definitions, present)
+            await check_definitions(app.caller, cached, definitions, present)
             await check_volumes(app, definitions, present)
             variables = self.release.config.environment_variables
             await check_running_files(app, definitions, present, variables)
@@ -69,6 +70,11 @@ class Deployment:
         if task is not None:
             await check_release_task(self.app.client, task)
         return definitions
+
+    async def follow_address(self) -> None:
+        """Set the variables that refer to the app's address. `check` does that too."""
+        if refers_to_address(self.release.config):
+            await self._definitions(self.app.client, await self.app.lrps())
 
     async def deploy(self, *, with_release_command: bool, allow_5xx: bool = False) -> None:
         """Add the release and make it the current one. Raises DeployError."""
@@ -119,7 +125,7 @@ class Deployment:
         async with app.client.cached_reads(self._reads) as cached:
             # The LRPs can change during the release command.
             present = await replace(app, client=cached).lrps()
-            definitions = await self._definitions(cached, present)
+            definitions = await self._definitions(cached, present, is_recorded=True)
         must_work, is_lasting = release.HasField("rollout_check"), app.switches_database(release)
         await roll_out(app, definitions, present, must_work=must_work, is_lasting=is_lasting)
 
@@ -155,34 +161,14 @@ class Deployment:
         yield process_memory(client, self.release)
 
     async def _definitions(
-        self, client: "Client", present: Mapping[str, DesiredLrp]
+        self, client: "Client", present: Mapping[str, DesiredLrp], *, is_recorded: bool = False
     ) -> list[LrpDefinition]:
         """Return the LRP definitions, starting with `web`."""
-        previous = self.previous
-        if previous is None and present:
-            previous = await self._failed_attempts()
-        try:
-            by_type = lrp_definitions(
-                self.release,
-                present=present,
-                previous=previous,
-                exposed_ports=self._exposed_ports,
-                ingress=await app_ingress(client, self.app.name, self.app.domain),
-                flags=self.flags,
-                memory=await process_memory(client, self.release),
-            )
-        except AppConfigError as error:
-            raise DeployError(Reason.INVALID_REQUEST, f"nothing was deployed: {error}") from None
+        arguments = (client, self.release, self.previous, present, self.flags, self._exposed_ports)
+        by_type = await process_definitions(*arguments)
+        if not is_recorded and await set_address(client, self.release, by_type):
+            by_type = await process_definitions(*arguments)
         return list(by_type.values())
-
-    async def _failed_attempts(self) -> AppConfig:
-        """Return the routes and volumes that failed first pushes may have left on the LRPs."""
-        left = AppConfig()
-        for each in await self.app.client.apps.releases(self.app.name, domain=self.app.domain):
-            if each.state == Release.FAILED:
-                left.MergeFrom(AppConfig(routes=each.config.routes, volumes=each.config.volumes))
-                left.no_route |= each.config.no_route and not self.release.config.no_route
-        return left
 
 
 def copy_of(release: Release, description: str) -> Release:

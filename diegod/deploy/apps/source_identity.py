@@ -1,11 +1,15 @@
 """Recognizes a project in any of its checkouts, so that another one does not replace its app."""
 
+import asyncio
 import hashlib
 import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from diegod.client.sources import SourceError, SourceTree, pack_source
+from diegod.models.deploy_errors import DeployError
+from diegod.models.errors import Reason
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.world.programs import output_of
 
@@ -76,6 +80,14 @@ def source_identity(directory: Path, deployed_commit: str = "") -> SourceIdentit
         [place, *marked(*roots, *(remotes or [top]))],
         marked(top, deployed_commit if is_known else ""),
     )
+
+
+async def source_digest(source: SourceTree, domain: str) -> str:
+    """Return the digest that the source's layer has in this domain. Raises DeployError."""
+    try:
+        return (await asyncio.to_thread(pack_source, source, domain)).digest
+    except SourceError as error:
+        raise DeployError(Reason.FAILED, str(error)) from None
 
 
 def _repository(url: str) -> str:

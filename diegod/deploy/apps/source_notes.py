@@ -8,9 +8,9 @@ from pathlib import Path
 from diegod.builders.app_json import cron_advice
 from diegod.builders.app_source import AppSource
 from diegod.builders.server_configs import has_access_rule
-from diegod.builders.storage_advice import BIND_ADVICE
 from diegod.client.sources import SourceError, SourceTree
 from diegod.client.sources.notes import list_paths
+from diegod.deploy.apps.targets import PushTarget
 from diegod.models import limits
 from diegod.v1.app_pb2 import AppConfig
 from diegod.world.text_files import optional_text
@@ -66,10 +66,12 @@ def omitted_hooks(source: SourceTree) -> Iterator[str]:
 def app_json_notes(app: AppSource, directory: Path, config: AppConfig) -> Iterator[str]:
     """Report on app.json, even if it is not uploaded: .dockerignore files often list it."""
     schedules = {each.name: each.command for each in config.schedules}
-    text = _text(directory / "app.json")
-    yield from cron_advice(app, text, schedules)
-    if '"heroku-postgresql' in text and "DATABASE_URL" not in app.variables:
-        yield f"The add-ons in app.json are not created. {BIND_ADVICE}"
+    yield from cron_advice(app, _text(directory / "app.json"), schedules)
+
+
+def app_json_text(target: PushTarget) -> str:
+    """An image and a promotion have no source."""
+    return "" if target.image or target.is_promoted else _text(target.directory / "app.json")
 
 
 def _text(path: Path) -> str:

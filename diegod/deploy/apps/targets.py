@@ -36,6 +36,8 @@ class PushTarget:
     is_copy: bool = False  # the manifest names another app
     original: str = ""  # with another --name: the name that the app would have without it
     manifest_file: ManifestFile | None = None  # for the release's record
+    is_promoted: bool = False  # it has no directory
+    siblings: tuple[str, ...] = ()  # the manifest's apps, which can declare the same database
 
 
 def push_targets(
@@ -54,16 +56,15 @@ def push_targets(
         original = _original(name, "", directory)
         target = PushTarget(chosen, directory, is_named=bool(name), original=original)
         return [replace(target, manifest_file=file)]
-    if name and len(entries) > 1:
-        known = ", ".join(each.name for each in entries)
-        if not (entries := [each for each in entries if each.name == name]):
-            raise DeployError(
-                Reason.INVALID_REQUEST,
-                f"--name must select one of the applications in {path}: {known}",
-            )
+    siblings = tuple(each.name for each in entries) if len(entries) > 1 else ()
+    if name and siblings and not (entries := [each for each in entries if each.name == name]):
+        raise DeployError(
+            Reason.INVALID_REQUEST,
+            f"--name must select one of the applications in {path}: {', '.join(siblings)}",
+        )
     targets = (entry_target(caller, x, name, _source_of(x, directory, path), file) for x in entries)
     private = tuple(filter(None, (flags.manifest, *flags.vars_file)))
-    return [replace(each, private_files=private) for each in targets]
+    return [replace(each, private_files=private, siblings=siblings) for each in targets]
 
 
 def _source_of(entry: "ManifestApp", directory: Path, manifest: Path) -> Path:
@@ -95,10 +96,11 @@ def entry_target(
     file.app_path = entry.path
     file.variables.update(entry.variables)  # not those of other apps, whose users can differ
     chosen = valid_app_name(name or entry.name or directory_app_name(directory))
-    if name and not entry.name and all_mounts(config):
+    data = "volumes" if all_mounts(config) else "databases" if config.databases else ""
+    if name and not entry.name and data:
         raise DeployError(
             Reason.INVALID_REQUEST,
-            "the manifest does not specify which app owns its volumes. To use --name, add `name`",
+            f"the manifest does not specify which app owns its {data}. To use --name, add `name`",
         )
     if is_copy := bool(name) and entry.name not in ("", name):
         try:

@@ -79,8 +79,14 @@ def route_urls(routes: Routes, ingress: GetIngressReply) -> list[str]:
     return [_url(route, ingress) for route in routes.http if not route.redirect_to]
 
 
-def _url(route: HttpRoute, ingress: GetIngressReply) -> str:
-    is_secure = route.protocol == HttpRoute.TLS or has_certificate(ingress, route.hostname)
+def lasting_url(route: HttpRoute, ingress: GetIngressReply) -> str:
+    """Return the URL that a route has once the routers have ordered its certificate."""
+    has_acme = any(each.acme_server for each in ingress.routers)
+    return _url(route, ingress, is_secure=has_acme and is_public(route.hostname))
+
+
+def _url(route: HttpRoute, ingress: GetIngressReply, *, is_secure: bool = False) -> str:
+    is_secure |= route.protocol == HttpRoute.TLS or has_certificate(ingress, route.hostname)
     scheme = "https" if is_secure else "http"
     ports = {each.https_port if is_secure else each.http_port for each in ingress.routers} - {0}
     port = "" if not ports or _DEFAULT_PORTS[scheme] in ports else f":{min(ports)}"

@@ -22,6 +22,10 @@ def plan_lines(plan: Plan) -> Iterator[str]:
         yield f"  {_step_line(plan.name, step)}"
     for note in plan.notes:
         yield f"  {note}"
+    if plan.retained:
+        yield f"{plan.name}: manual changes that a push retains"
+    for each in plan.retained:
+        yield f"  {each.path}: {each.new or '(none)'}, instead of {each.old or '(none)'}"
 
 
 def _headline(plan: Plan) -> str:

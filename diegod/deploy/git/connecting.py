@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING
 from diegod.deploy.apps.database_requests import existing_databases, requested_bindings
 from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.apps.preflight import check_cells_run_images
+from diegod.deploy.apps.resources import provide
 from diegod.deploy.caller import Caller
-from diegod.deploy.databases.app_roles import grant_role
-from diegod.deploy.databases.records import find_database
+from diegod.deploy.databases.app_roles import grant_role, roles_of
+from diegod.deploy.databases.records import find_database, list_databases
 from diegod.deploy.events import StepStarted
 from diegod.deploy.git.host_keys import fingerprint, scan_host_keys
 from diegod.deploy.git.poller import remove_unused_poller, start_poller
@@ -20,8 +21,10 @@ from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.git.remotes import git_server
 from diegod.specs.apps.bindings import BindingRequest
+from diegod.specs.apps.resources import generated_reference
 from diegod.specs.databases.credentials import Binding
-from diegod.v1.git_pb2 import ConnectGitRequest, GitConnection, GitReply
+from diegod.v1.app_pb2 import AppConfig
+from diegod.v1.git_pb2 import ConnectGitRequest, GitConnection, GitPushFlags, GitRemote, GitReply
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -94,6 +97,40 @@ async def _prepare_app(
                 await grant_role(
                     caller, app.client, database, Binding(database.name, name), app.cause
                 )
+
+
+async def provide_declared(
+    caller: Caller, client: "Client", connection: GitConnection, needs: AppConfig
+) -> GitReply:
+    """Create and attach what a commit has declared, and request its deployment.
+
+    A commit's author must not gain an existing database, so that needs the operator's --db.
+    """
+    name, flags = connection.app, GitPushFlags(databases=connection.flags.databases)
+    known = {each.name: each for each in await list_databases(client, connection.domain)}
+    for each in needs.databases:
+        flag = f"{each.name}={each.variable}".rstrip("=") + f":{each.scheme}".rstrip(":")
+        if each.name in known and not roles_of(known[each.name], name):
+            why = f"the commit declares the database {each.name}, which already exists"
+            fix = f"To give it to {name}, repeat the command with --db {flag}"
+            raise DeployError(Reason.RESOURCE_EXISTS, f"{why}. {fix}")
+        flags.databases.append(flag)
+    flags.config.secrets.extend(
+        generated_reference(name, x.variable) for x in needs.generated_secrets
+    )
+    async with locked_app(caller, client, name, "app connect") as app:
+        app.step("Providing what the commit declares, and deploying it again")
+        await provide(app, needs)
+    request = ConnectGitRequest(
+        domain=connection.domain,
+        name=name,
+        remote=GitRemote(url=connection.remote.url),
+        source=connection.source,
+        flags=flags,
+        request=connection.branch.deployments[0].request,
+        cause="diegod app connect",
+    )
+    return await connect_app(caller, client, request, connection)
 
 
 async def await_access(caller: Caller, client: "Client", connection: GitConnection) -> GitReply:

@@ -11,6 +11,7 @@ from diegod.v1.record_pb2 import Volume
 
 PREFIX = "db_"
 TRIAL_PREFIX = "trial_"
+DEFAULT_ENGINE_NAME = "postgres"
 #: Starts the role of a writable binding that is not an app's. It is also in its secret's name.
 WRITER_PREFIX = "write_"
 NAME_RULE = (
@@ -23,6 +24,18 @@ def is_valid_name(name: str) -> bool:
     """Whether this is a valid database name, which is also the server's host name."""
     is_label = re.fullmatch("[a-z]([a-z0-9-]*[a-z0-9])?", name) is not None
     return is_label and len(name) <= DATABASE_NAME_BYTES_MAX
+
+
+def preview_database(engine: str, preview: str) -> str:
+    """Return the name of a Git preview's database. A longer prefix might not fit."""
+    return f"{engine[:8]}-{preview}"
+
+
+def copy_database(name: str, copy: str) -> str:
+    """Return the name of the database that a copy of an app has instead of this one."""
+    if is_valid_name(own := f"{copy}-{name}"):
+        return own
+    return f"{name[: DATABASE_NAME_BYTES_MAX - 9]}-{sha256(own.encode()).hexdigest()[:8]}"
 
 
 def secret_name(name: str) -> str:

@@ -5,7 +5,15 @@ from dataclasses import dataclass
 
 from diegod.database_tools.layout import READER_PREFIX
 from diegod.models.definitions.repeated_fields import remove_where
-from diegod.specs.apps.config import AppConfigError, merge_environment, secret_target
+from diegod.models.deploy_errors import DeployError
+from diegod.models.errors import Reason
+from diegod.specs.apps.config import (
+    AppConfigError,
+    merge_environment,
+    referring,
+    secret_target,
+    variable_values,
+)
 from diegod.specs.databases import credentials
 from diegod.specs.databases.binding_values import (
     DEFAULT_VARIABLES,
@@ -23,14 +31,15 @@ from diegod.specs.databases.binding_values import (
 )
 from diegod.specs.databases.credentials import URL_KEY, Binding, binding_of
 from diegod.specs.databases.engine import ManagedEngine
-from diegod.v1.app_pb2 import AppConfig, BuildConfig
+from diegod.v1.app_pb2 import AppConfig, BuildConfig, VariableReference
 from diegod.v1.definition_pb2 import SecretReference
 
 NO_BROKER = (
-    "there is no service broker, and VCAP_SERVICES is not set. Create a database with "
-    "`diegod db create`, or run the service with `diegod lrp run` and pass its address with "
-    "`diegod app env`"
+    "there is no service broker, and VCAP_SERVICES is not set. List a database under `databases`, "
+    "or run the service with `diegod lrp run` and pass its address with `diegod app env`"
 )
+#: As the source of a reference: the app's own address.
+OWN_ADDRESS = "app"
 #: If the user has set a variable of a group, a binding adds none of that group.
 _GROUPS = (
     credentials.SPRING,
@@ -72,6 +81,19 @@ def app_bindings(config: AppConfig, app: str) -> dict[str, list[str]]:
     return found
 
 
+def used_variables(
+    config: AppConfig, app: str, *, is_image: bool
+) -> Iterable[tuple[str, list[str]]]:
+    """Like `app_bindings`, without the forms that an app gets only in case it reads them."""
+
+    def is_spare(reference: SecretReference) -> bool:
+        is_added = is_implied(reference, config, app) and not is_url(reference)
+        return is_added and (is_image or _is_separate(reference))
+
+    used = AppConfig(secrets=[x for x in config.secrets if not is_spare(x)], build=config.build)
+    return app_bindings(used, app).items()
+
+
 def switched_databases(
     before: Iterable[SecretReference], after: Iterable[SecretReference], name: str
 ) -> dict[str, tuple[str, str]]:
@@ -93,6 +115,8 @@ def with_databases(config: AppConfig, app: str) -> BuildConfig:
 def is_implied(reference: SecretReference, config: AppConfig, app: str) -> bool:
     """Whether an entry of `services` creates this reference."""
     variable, key = reference.environment_variable, without_scheme(reference.key)
+    if variable in referring(config):
+        return False
     is_added = key == variable and (key in config.database_variables or _is_separate(reference))
     is_usual = bound_database(reference, app) and not binding_of(reference.name).prefix
     return bool(is_usual and ((is_url(reference) and variable) or is_added))
@@ -134,7 +158,7 @@ def apply_requests(config: AppConfig, app: str, requests: Iterable[BindingReques
             if not each.place:
                 raise
             notes.append(f"{each.place}: {error}")
-    return [*notes, *add_framework_variables(config, app)]
+    return [*notes, *add_derived_variables(config, app)]
 
 
 def add_binding(
@@ -209,6 +233,7 @@ def _add_separate(
 ) -> Iterator[str]:
     for group in variable_groups(engine.separate_variables):
         needed = [each for each in group if _reference(config, each).name != secret]
+        needed = [each for each in needed if each not in referring(config)]
         if not replace and (own := [each for each in needed if has_variable(config, each)]):
             yield own_variables_note(app, own, group, binding_of(secret).database)
         else:
@@ -235,7 +260,39 @@ def rename_secret(references: Iterable[SecretReference], old: str, new: str) -> 
             each.name = new
 
 
-def add_framework_variables(config: AppConfig, app: str) -> list[str]:
+def add_derived_variables(config: AppConfig, app: str) -> list[str]:
+    """Set the variables that follow the bindings' URLs, and return notes."""
+    _resolve_references(config, app)
+    notes = _add_framework_variables(config, app)
+    _resolve_references(config, app)  # the scheme of a URL can have changed
+    return [*notes, *(why for _, why in _unbound(config))]
+
+
+def _resolve_references(config: AppConfig, app: str) -> None:
+    for each in (x for x in config.references if x.source != OWN_ADDRESS):
+        url, present = _reference(config, each.source), _reference(config, each.variable)
+        if not (bound_database(url, app) and is_url(url)):
+            remove_where(config.secrets, present.__eq__)
+            continue
+        if not present.name:
+            present = config.secrets.add(environment_variable=each.variable)
+        present.name, present.key = url.name, url.key if each.part == URL_KEY else each.part
+
+
+def _unbound(config: AppConfig) -> Iterator[tuple[VariableReference, str]]:
+    for x in config.references:
+        if x.source != OWN_ADDRESS and not _reference(config, x.variable).name:
+            yield x, f"{x.variable} has no value, because no bound database provides {x.source}"
+
+
+def check_references(config: AppConfig, previous: AppConfig) -> None:
+    """Raise DeployError if a new reference has no binding. The app could use a default instead."""
+    if problems := [why for each, why in _unbound(config) if each not in previous.references]:
+        fix = "Add a database to `databases` or --db, or set the variable with -e"
+        raise DeployError(Reason.INVALID_REQUEST, f"nothing was deployed. {fix}", problems)
+
+
+def _add_framework_variables(config: AppConfig, app: str) -> list[str]:
     """Set `database_variables` from the binding that provides DATABASE_URL, and return notes."""
     primary = _reference(config, SQL_VARIABLE)
     if not (database := bound_database(primary, app)):
@@ -243,6 +300,7 @@ def add_framework_variables(config: AppConfig, app: str) -> list[str]:
     variables, notes = config.environment_variables, []
     for each in config.secrets:
         is_named = without_scheme(each.key) == secret_target(each)
+        is_named &= secret_target(each) not in referring(config)
         if bound_database(each, app) and is_named and not _is_separate(each):
             each.name = primary.name
     present = {*variables, *map(secret_target, config.secrets)}
@@ -291,16 +349,20 @@ def remove_binding(config: AppConfig, app: str, database: str) -> None:
 
 
 def retain_bindings(config: AppConfig, current: AppConfig, app: str) -> None:
-    """For a rollback: a variable that is bound in either release gets its state in `current`."""
-    _retain(config, current, app)
-    _retain(config.build, current.build, app)
-    add_framework_variables(config, app)
+    """For a rollback: a variable that is bound in either release gets its state in `current`.
+
+    References are restored, and refer to the current bindings.
+    """
+    _retain(config, current, app, {*referring(config), *referring(current)})
+    _retain(config.build, current.build, app, set())
+    add_derived_variables(config, app)
 
 
-def _retain(old: AppConfig | BuildConfig, now: AppConfig | BuildConfig, app: str) -> None:
-    bound = {
-        secret_target(each) for each in (*old.secrets, *now.secrets) if bound_database(each, app)
-    }
+def _retain(
+    old: AppConfig | BuildConfig, now: AppConfig | BuildConfig, app: str, restored: set[str]
+) -> None:
+    secrets = [*old.secrets, *now.secrets]
+    bound = {secret_target(each) for each in secrets if bound_database(each, app)} - restored
     variables = {name: x for name, x in now.environment_variables.items() if name in bound}
     secrets = [each for each in now.secrets if secret_target(each) in bound]
     remove_where(old.secrets, lambda each: secret_target(each) in bound)
@@ -308,7 +370,7 @@ def _retain(old: AppConfig | BuildConfig, now: AppConfig | BuildConfig, app: str
 
 
 def has_variable(config: AppConfig, variable: str) -> bool:
-    return variable in (*config.environment_variables, *map(secret_target, config.secrets))
+    return variable in (*variable_values(config), *referring(config))
 
 
 def _reference(config: AppConfig, variable: str) -> SecretReference:

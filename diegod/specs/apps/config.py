@@ -6,8 +6,8 @@ the Procfile, the manifest, and the flags. There are three exceptions:
 - Process types, commands, sidecars and build steps never come from the previous release, so what is
   removed from the source disappears.
 - A Procfile that has a process type replaces all detected processes.
-- A variable, size, volume or backend of the manifest applies only when it is new or has changed in
-  the manifest. So a value that was set with `app env` or `app scale` survives a push.
+- A variable, reference, size, volume or backend of the manifest applies only when it is new or has
+  changed in the manifest. So a value from `app env` or `app scale` survives a push.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -124,8 +124,12 @@ def commands_of(config: AppConfig) -> dict[str, str]:
 
 
 def merge_environment(into: AppConfig | BuildConfig, layer: AppConfig | BuildConfig) -> None:
-    """Merge variables and secrets. A variable replaces a secret with its name, and vice versa."""
+    """Merge variables, secrets and references. Each replaces any other that has its name."""
     replaced = {*layer.environment_variables, *map(secret_target, layer.secrets)}
+    if isinstance(into, AppConfig) and isinstance(layer, AppConfig):
+        unset_variables(into, referring(layer), in_builds=False)
+        remove_where(into.references, lambda each: each.variable in replaced)
+        into.references.extend(layer.references)
     secrets = [each for each in into.secrets if secret_target(each) not in replaced]
     del into.secrets[:]
     into.secrets.extend([*secrets, *layer.secrets])
@@ -134,10 +138,18 @@ def merge_environment(into: AppConfig | BuildConfig, layer: AppConfig | BuildCon
     into.environment_variables.update(layer.environment_variables)
 
 
-def unset_variables(config: AppConfig, names: Sequence[str]) -> list[str]:
-    """Remove variables and secrets from the app and its builds, and return notes."""
-    known = {*variable_values(config), *variable_values(config.build)}
-    for scope in (config, config.build):
+def referring(config: AppConfig) -> list[str]:
+    """Return the variables that get their values from references."""
+    return [each.variable for each in config.references]
+
+
+def unset_variables(
+    config: AppConfig, names: Sequence[str], *, in_builds: bool = True
+) -> list[str]:
+    """Remove variables, secrets and references, and return notes."""
+    known = {*variable_values(config), *variable_values(config.build), *referring(config)}
+    remove_where(config.references, lambda each: each.variable in names)
+    for scope in (config, config.build) if in_builds else (config,):
         secrets = [each for each in scope.secrets if secret_target(each) not in names]
         del scope.secrets[:]
         scope.secrets.extend(secrets)
@@ -175,7 +187,13 @@ def _apply_manifest(config: AppConfig, manifest: AppConfig, flags: AppConfig) ->
     """Apply what has changed in the manifest since the last push, and return notes."""
     now, last = manifest.environment_variables, config.manifest
     before = AppConfig(environment_variables=config.manifest_variables, secrets=last.secrets)
+    dropped = [
+        x for x in config.references if x in last.references and x not in manifest.references
+    ]
+    unset_variables(config, [each.variable for each in dropped], in_builds=False)
     _apply_changes(config, before, manifest)
+    added = [each for each in manifest.references if each not in last.references]
+    merge_environment(config, AppConfig(references=added))
     _apply_changes(config.build, last.build, manifest.build)
     build = BuildConfig(**_changed_fields(manifest.build, last.build))
     build.ClearField("environment_variables")

@@ -15,7 +15,13 @@ from diegod.models.network.route_options import option_fields, same_route
 from diegod.models.network.routes import route_name
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.mount_rules import clean_path
-from diegod.specs.apps.config import merge_environment, process_of, secret_target, variable_values
+from diegod.specs.apps.config import (
+    merge_environment,
+    process_of,
+    referring,
+    secret_target,
+    variable_values,
+)
 from diegod.specs.apps.declared_settings import KEYS, mount_path
 from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildConfig
 from diegod.v1.definition_pb2 import HttpRoute, Routes
@@ -63,6 +69,7 @@ def _variables(
 ) -> list[str]:
     new, old, declared = map(variable_values, (config, previous, last))
     own = {x for x in old if x in previous.own_variables or old[x] != declared.get(x)} - {*unset}
+    own -= {*referring(previous)} if isinstance(previous, AppConfig) else set()
     lost = sorted(x for x in own - variable_values(flags).keys() if new.get(x) != old[x])
     variables = {k: v for k, v in previous.environment_variables.items() if k in lost}
     secrets = [each for each in previous.secrets if secret_target(each) in lost]

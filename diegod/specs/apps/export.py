@@ -8,14 +8,14 @@ from typing import Any
 from diegod.models import limits
 from diegod.models.databases.names import binding_secret
 from diegod.models.definitions.backend_choice import chosen_backend
-from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.quantities import exact_duration
 from diegod.models.validation.defaults import DEFAULT_DISK_MB, value_of
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
-from diegod.specs.apps.bindings import app_bindings, bound_database, is_implied, is_url
+from diegod.specs.apps.bindings import app_bindings
 from diegod.specs.apps.config import commands_of, process_of
 from diegod.specs.apps.export_inputs import Placeholders, RunningApp, plain_form
 from diegod.specs.apps.export_omissions import omissions
+from diegod.specs.apps.export_resources import exported_resources
 from diegod.specs.apps.export_routes import exported_routes
 from diegod.specs.apps.manifest_processes import AUTOSCALE_KEYS
 from diegod.specs.apps.manifest_volumes import MOUNT_SWITCHES
@@ -23,7 +23,6 @@ from diegod.specs.apps.memory import has_reduced_reservation
 from diegod.specs.apps.process_checks import check_definition
 from diegod.specs.apps.procfile import RELEASE, WEB
 from diegod.specs.apps.profile_scripts import profile_prefix
-from diegod.specs.databases.binding_values import DEFAULT_VARIABLES, chosen_scheme
 from diegod.specs.yaml_nodes import dump
 from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildConfig
 from diegod.v1.definition_pb2 import Check, LrpDefinition, UpdatePolicy, VolumeMount
@@ -41,22 +40,21 @@ class ExportedManifest:
 def export_manifest(app: RunningApp) -> ExportedManifest:
     release, config, placeholders = app.release, app.release.config, Placeholders()
     commands, environment, shared = _commands(app), _shared_environment(app), _shared_mounts(app)
-    services = [*_services(environment, release.app)]
-    remove_where(environment.secrets, lambda each: is_implied(each, config, release.app))
+    resources = exported_resources(environment, config, release.app)
     entry = {
         "name": release.app,
         "docker": None if release.builder else {"image": release.image.removeprefix("docker://")},
         "backend": chosen_backend(config.backend) or None,
         "buildpacks": [*config.manifest.build.buildpacks],
         **_environment(environment, placeholders, ""),
-        "services": services,
-        "build": _build(config.build, placeholders),
+        **resources,
+        "build": _environment(config.build, placeholders, "build.") | build_keys(config.build),
         "release-command": commands.get(RELEASE),
         "volumes": _volumes(app, shared),
         **exported_routes(app, placeholders),
         "processes": [
             {"type": name, "command": commands.get(name) or None}
-            | _process(process_of(config, name) or AppProcess(), lrp)
+            | process_keys(process_of(config, name) or AppProcess(), lrp)
             | {"volumes": _volumes(app, (x for x in lrp.volume_mounts if x not in shared))}
             for name, lrp in app.definitions.items()
         ],
@@ -84,15 +82,6 @@ def export_manifest(app: RunningApp) -> ExportedManifest:
     secrets -= {binding_secret(name, release.app) for name in app_bindings(config, release.app)}
     secrets |= {each.basic_auth_secret for each in routes if each.basic_auth_secret}
     return ExportedManifest(document, [*placeholders.values], sorted(secrets), notes)
-
-
-def _services(environment: AppConfig, app: str) -> Iterator[str | dict[str, str]]:
-    for each in environment.secrets:
-        name, variable = bound_database(each, app), each.environment_variable
-        if variable and is_url(each) and is_implied(each, environment, app):
-            options = {} if variable in DEFAULT_VARIABLES else {"as": variable}
-            options |= {"scheme": scheme} if (scheme := chosen_scheme(each.key)) else {}
-            yield {"name": name, **options} if options else name
 
 
 def _commands(app: RunningApp) -> dict[str, str]:
@@ -142,11 +131,11 @@ def _environment(
     }
 
 
-def _build(build: BuildConfig, placeholders: Placeholders) -> dict[str, Any]:
+def build_keys(build: BuildConfig) -> dict[str, Any]:
+    """Return the keys of `build`, except its variables and secrets."""
     return {
         "builder": build.builder or None,
         "base-image": build.base_image or None,
-        **_environment(build, placeholders, "build."),
         "memory": f"{build.memory_mb}M" if build.memory_mb else None,
         "timeout": exact_duration(build.timeout_ms) if build.HasField("timeout_ms") else None,
         **{
@@ -180,7 +169,7 @@ def _volume(mount: VolumeMount, volume: Volume) -> str | dict[str, Any]:
     return {"name": mount.volume, "path": mount.path, **options}
 
 
-def _process(process: AppProcess, lrp: LrpDefinition) -> dict[str, Any]:
+def process_keys(process: AppProcess, lrp: LrpDefinition) -> dict[str, Any]:
     autoscale = {AUTOSCALE_KEYS[field.name]: x for field, x in lrp.autoscale.ListFields()}
     checks = lrp.check_definition
     health = _check("health-check", checks.checks)

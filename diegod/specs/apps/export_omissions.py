@@ -12,10 +12,10 @@ from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.definitions.volume_locations import LOCAL
 from diegod.models.network.routes import route_name
 from diegod.models.validation.defaults import fill_defaults
-from diegod.specs.apps.bindings import is_implied
 from diegod.specs.apps.config import AppConfigError, commands_of, merge_config, process_of
 from diegod.specs.apps.definitions import lrp_definitions
 from diegod.specs.apps.export_inputs import RunningApp
+from diegod.specs.apps.export_resources import remove_provided
 from diegod.specs.apps.export_routes import is_redundant
 from diegod.specs.apps.manifest import read_manifest
 from diegod.specs.apps.memory import APP_MEMORY_MB, has_reduced_reservation, set_memory
@@ -72,7 +72,7 @@ def _comparable(app: RunningApp, lrp: LrpDefinition) -> LrpDefinition:
     lrp.process_guid, lrp.name, lrp.instances = "", "", 0
     remove_where(lrp.volume_mounts, lambda each: not each.volume)
     lrp.volume_mounts.sort(key=lambda each: each.path)
-    remove_where(lrp.secrets, lambda each: is_implied(each, app.release.config, app.release.app))
+    remove_provided(lrp, app.release.config, app.release.app)
     lrp.secrets.sort(key=lambda each: each.environment_variable or each.path)
     lrp.routes.http.sort(key=route_name)
     redirect_to_https(lrp.routes, app.ingress)

@@ -14,6 +14,7 @@ from diegod.specs.apps.bindings import BindingRequest
 from diegod.specs.apps.manifest_keys import ManifestKeys
 from diegod.specs.apps.manifest_processes import read_processes
 from diegod.specs.apps.manifest_reading import TrackedVariables, part_of
+from diegod.specs.apps.manifest_resources import read_resources
 from diegod.specs.apps.manifest_routes import read_routes
 from diegod.specs.apps.manifest_services import read_services
 from diegod.specs.apps.manifest_settings import read_build, read_environment, read_schedules
@@ -158,10 +159,10 @@ def _applications(top: ManifestKeys, only: str) -> Iterator[ManifestApp]:
 
 
 def _with_defaults(entry: ComposeMap, root: ComposeMap) -> ComposeMap:
-    """Apply the top-level keys as defaults. `env` and `route-options` are merged."""
+    """Apply the top-level keys as defaults. Mappings of variables and options are merged."""
     members = {k: v for k, v in root.members.items() if k not in ("applications", "version")}
     members |= entry.members
-    for key in ("env", "route-options"):
+    for key in ("env", "references", "route-options"):
         shared, own = root.get(key), entry.get(key)
         if isinstance(shared, ComposeMap) and isinstance(own, ComposeMap):
             both = {**shared.members, **own.members}
@@ -178,6 +179,7 @@ def _application(keys: ManifestKeys) -> ManifestApp:
     read_environment(keys, config)
     config.volumes.extend(read_volumes(keys, config))
     config.processes.extend(read_processes(keys, config))
+    read_resources(keys, name, config)
     read_routes(keys, name, config)
     read_schedules(keys, config)
     read_build(keys, config.build)

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from diegod.models.databases.names import DEFAULT_ENGINE_NAME, copy_database, preview_database
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.network.route_options import is_protected
 from diegod.specs.apps.config import AppConfigError, secret_target, variable_values
@@ -13,7 +14,7 @@ from diegod.v1.definition_pb2 import HttpRoute, VolumeDefinition
 
 
 def adapt_to_preview(config: AppConfig, original: str, name: str) -> list[str]:
-    """Replace the original's host names and volumes, and return notes. Raises AppConfigError."""
+    """Replace the original's host names, volumes and databases. Raises AppConfigError."""
     notes = []
     if config.HasField("routes"):
         config.ClearField("routes")
@@ -31,6 +32,8 @@ def adapt_to_preview(config: AppConfig, original: str, name: str) -> list[str]:
         mount.volume = own
     for volume in config.volume_definitions:
         volume.name = f"{name}-{volume.name}"
+    for database in config.databases:
+        database.name = copy_database(database.name, name)
     return [*dict.fromkeys(notes)]
 
 
@@ -47,7 +50,11 @@ def adapt_to_branch(config: AppConfig, original: str, name: str) -> list[str]:
         process.ClearField("autoscale")
         if process.instances > 1:
             process.instances = 1
-    return [*notes, *adapt_to_preview(config, original, name)]
+    notes += adapt_to_preview(config, original, name)
+    for database in config.databases:
+        database.name = preview_database(database.engine or DEFAULT_ENGINE_NAME, name)
+        database.memory_mb = database.size_mb = 0
+    return notes
 
 
 def omit_unattached(

@@ -15,7 +15,10 @@ from diegod.specs.expansion import ExpansionBudget, size_of
 from diegod.specs.nodes import Node, Scalar, Sequence
 
 #: If one of these keys were ignored, the app would lose its data or its protection.
-ESSENTIAL_KEYS = ("volumes", "route-options", "allow-from", "basic-auth")
+ESSENTIAL_KEYS = (
+    *("volumes", "databases", "generated-secrets"),
+    *("route-options", "allow-from", "basic-auth"),
+)
 
 _VARIABLE = re.compile(r"\(\((=*[-/.\w]{1,200})\)\)")
 

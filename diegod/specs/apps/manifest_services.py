@@ -46,13 +46,18 @@ def _database(entry: ComposePart) -> str:
 
 
 def _options(keys: ManifestKeys) -> tuple[str, str]:
-    """Return the variable and the scheme."""
     keys.read("name", values.text)
+    options = read_binding(keys)
+    keys.note("binding_name", Conversion.LEFT_OUT, "to name the URL's variable, use `as`")
+    keys.note("parameters", Conversion.LEFT_OUT, "a binding has no parameters: remove the key")
+    keys.finish()
+    return options
+
+
+def read_binding(keys: ManifestKeys) -> tuple[str, str]:
+    """Return the variable and the scheme of a database's URL."""
     if variable := keys.read("as", values.text) or "":
         keys.validate(variable_problems("as", variable), {})
     scheme = keys.read("scheme", values.text) or ""
     keys.validate(scheme_problems("scheme", scheme), {})
-    keys.note("binding_name", Conversion.LEFT_OUT, "to name the URL's variable, use `as`")
-    keys.note("parameters", Conversion.LEFT_OUT, "a binding has no parameters: remove the key")
-    keys.finish()
     return variable, scheme

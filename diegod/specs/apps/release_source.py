@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping
+from hashlib import sha256
 
 from diegod.models import limits
 from diegod.specs.apps.bindings import with_databases
@@ -28,6 +29,11 @@ def record_source(
     release.source.build.CopyFrom(build_inputs(release))
     if manifest is not None and manifest.ByteSize() <= limits.RELEASE_BYTES_MAX // 2:
         release.source.manifest.CopyFrom(manifest)
+
+
+def files_mark(domain: str, layer: str) -> str:
+    """Identify a source by its layer in a domain. The digest itself would permit mounting it."""
+    return f"{domain}/{sha256(layer.encode()).hexdigest()[:32]}"
 
 
 def build_inputs(release: Release) -> BuildConfig:

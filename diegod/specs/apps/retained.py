@@ -23,6 +23,9 @@ def retain_settings(config: AppConfig, current: AppConfig) -> None:
         for name in (each for each in KEYS if getattr(into, each) != getattr(source, each)):
             del getattr(into, name)[:]
             getattr(into, name).extend(getattr(source, name))
+    if config.manifest.databases != current.manifest.databases:  # so that none is created twice
+        del config.manifest.databases[:]
+        config.manifest.databases.extend(current.manifest.databases)
     for process in config.processes:
         if (now := known_process(current, process.type)) is not None:
             for name in _OF_PROCESS:

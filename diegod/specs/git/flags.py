@@ -3,9 +3,16 @@
 from collections.abc import Mapping
 from copy import deepcopy
 
+from diegod.models.databases.names import preview_database
 from diegod.models.definitions.repeated_fields import put_by_key, remove_where
 from diegod.models.network.route_options import is_protected
-from diegod.specs.apps.config import merge_environment, process_of, unset_variables
+from diegod.specs.apps.config import (
+    merge_environment,
+    process_of,
+    referring,
+    secret_target,
+    unset_variables,
+)
 from diegod.specs.apps.copy_access import CLOSED
 from diegod.specs.apps.declared_settings import mount_path, mounted_paths, unmount
 from diegod.specs.databases.binding_values import chosen_scheme, without_scheme
@@ -76,10 +83,10 @@ def preview_job(
         config.route_options.add(
             basic_auth_secret=protection.basic_auth_secret, allow_from=protection.allow_from
         )
-    for secret in production.secrets:
+    for secret in (x for x in production.secrets if secret_target(x) not in referring(production)):
         database = databases.get(binding_of(secret.name)[0])
         if database and without_scheme(secret.key) == URL_KEY and secret.environment_variable:
-            name = f"{database.engine[:8]}-{branch.app}"  # a longer prefix might not fit
+            name = preview_database(database.engine, branch.app)
             job.new_databases[name] = database.engine
             extensions = job.database_configurations[name].extensions
             extensions[:] = sorted({*extensions, *database.extensions})

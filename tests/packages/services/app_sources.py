@@ -57,8 +57,8 @@ def start_debian_mirror(site, client):
     )
 
 
-def write_files(host):
+def write_files(host, *more):
     """Copy the app of the README and the tutorial to the directory `visits`."""
-    for name in ("app.py", "requirements.txt"):
+    for name in ("app.py", "requirements.txt", *more):
         content = (tree.ROOT / "docs/examples/visits" / name).read_text()
         host.run(f"mkdir -p visits; cat > visits/{name}", input=content)

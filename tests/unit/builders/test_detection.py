@@ -178,7 +178,6 @@ def test_other_server_settings_are_reported():
 @pytest.mark.parametrize(
     ("path", "text", "name"),
     [
-        ("app.json", '{"addons": []}', "app.json"),
         ("heroku.yml", "", "heroku.yml"),
         (".buildpacks", "", ".buildpacks"),
         ("bin/post_compile", "", "bin/post_compile"),

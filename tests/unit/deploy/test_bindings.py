@@ -24,7 +24,7 @@ from diegod.models.deploy_errors import DeployError
 from diegod.specs.apps.bindings import (
     BindingRequest,
     add_binding,
-    add_framework_variables,
+    add_derived_variables,
     app_bindings,
     apply_requests,
     is_implied,
@@ -90,9 +90,7 @@ def test_a_framework_gets_its_variables_and_no_database_advice(files, own, added
     assert not [note for note in push.notes if "database" in note.lower() or "DB_" in note]
 
 
-@pytest.mark.parametrize(
-    "files", [LARAVEL, RAILS, {"app.json": '{"addons": ["heroku-postgresql"]}'}]
-)
+@pytest.mark.parametrize("files", [LARAVEL, RAILS])
 def test_only_an_unbound_app_is_advised_to_bind(files):
     assert "--db NAME" in str(pushed(files).notes)
     plan = plan_push(
@@ -314,5 +312,5 @@ def test_a_jdbc_url_follows_the_driver_unless_its_secret_can_lack_the_key():
     (url,) = (x for x in config.secrets if x.environment_variable == "SPRING_DATASOURCE_URL")
     assert url.key == "SPRING_DATASOURCE_URL.mariadb"
     url.key = "SPRING_DATASOURCE_URL"
-    add_framework_variables(config, "shop")
+    add_derived_variables(config, "shop")
     assert url.key == "SPRING_DATASOURCE_URL"

@@ -151,6 +151,8 @@ class AppLimits:
         if self.scope.is_preview:  # its app can get a password during the rollout
             limit = preview_limit(self.state, self.scope.connection)
             owned += used_names(AppConfig(route_options=limit.http))
+            servers = [each.removeprefix("lrp ") for each in owned if each.startswith("lrp ")]
+            owned += (f"secret {binding_secret(each, self.app.name)}" for each in servers)
         return AppAttachments(frozenset([*before.names, *owned]), before.routes, is_foreign)
 
     def _default_hostnames(self) -> Iterator[str]:

@@ -12,6 +12,7 @@ from diegod.security.identity import Principal
 from diegod.v1 import git_pb2 as api
 
 _SERVICE = "diegod.v1.GitService"
+_NEEDS_BYTES_MAX = 4096
 
 
 class GitTaskService:
@@ -65,6 +66,8 @@ class GitTaskService:
                 result.state = api.GitDeployment.FAILED
             result.failure_reason = in_one_line(result.failure_reason, 700)
             result.tree = tree
+            if result.needs.ByteSize() > _NEEDS_BYTES_MAX:
+                result.ClearField("needs")
             urls = [each for each in result.urls if each.startswith(("http://", "https://"))]
             result.urls[:] = [in_one_line(each, 300) for each in urls[:3]]
         return api.ReportGitJobReply()

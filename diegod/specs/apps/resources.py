@@ -1,0 +1,208 @@
+"""Decides what a push creates and sets for its manifest's declarations, and for app.json. Pure.
+
+They only fill variables that nothing else sets, so they never replace data or a key.
+"""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from copy import deepcopy
+from dataclasses import dataclass, field
+
+from diegod.models.databases.names import DEFAULT_ENGINE_NAME, short_command
+from diegod.models.deploy_errors import DeployError
+from diegod.models.errors import Reason
+from diegod.specs.apps.app_json import AppJson
+from diegod.specs.apps.bindings import BindingRequest, bound_database, is_url, variable_problem
+from diegod.specs.apps.config import referring, secret_target, variable_values
+from diegod.specs.databases.binding_values import FRAMEWORK_VARIABLES, SQL_VARIABLE
+from diegod.specs.databases.engine import ManagedEngine
+from diegod.specs.databases.plans import engine_problems
+from diegod.v1.app_pb2 import AppConfig, AppDatabase, GeneratedSecret
+from diegod.v1.database_pb2 import Database, DatabaseDefinition, DatabaseOperation
+from diegod.v1.definition_pb2 import SecretReference
+
+_UNSET = "is not set"
+_OWN_VALUE = "is already set"
+
+
+@dataclass(frozen=True)
+class AppResources:
+    flags: AppConfig  # those of the command, and the variables that are added
+    bindings: list[BindingRequest]  # those of the command, and of the declared databases
+    #: The databases to create, enlarge or bind, and the secrets to generate unless they exist.
+    needs: AppConfig = field(default_factory=AppConfig)
+    notes: list[str] = field(default_factory=list)
+
+
+def generated_secret(app: str) -> str:
+    return f"generated_{app}"
+
+
+def generated_reference(app: str, variable: str) -> SecretReference:
+    return SecretReference(name=generated_secret(app), key=variable, environment_variable=variable)
+
+
+def enlargement(record: Database, declared: AppDatabase) -> DatabaseDefinition:
+    """Return the declared options that exceed those of the record, which can be empty."""
+    return DatabaseDefinition(
+        memory_mb=declared.memory_mb if declared.memory_mb > record.memory_mb else 0,
+        size_mb=declared.size_mb if declared.size_mb > record.size_mb else 0,
+        extensions=[each for each in declared.extensions if each not in record.extensions],
+    )
+
+
+@dataclass(frozen=True, kw_only=True)
+class ResourcePlanner:
+    app: str
+    manifest: AppConfig
+    merged: AppConfig  # the push's configuration, before its bindings
+    previous: AppConfig  # that of the current release. Empty for a new app
+    unset: Sequence[str]
+    records: Mapping[str, Database]  # the databases of the app's domain
+    engine_named: Callable[[str], ManagedEngine]  # raises DeployError
+    result: AppResources
+
+    def add_databases(self) -> None:
+        """Raises DeployError."""
+        earlier = {each.name: each for each in self.previous.manifest.databases}
+        for declared in self.manifest.databases:
+            name, last = declared.name, earlier.get(declared.name)
+            engine = self.engine_named(declared.engine or DEFAULT_ENGINE_NAME)
+            variable = declared.variable or engine.variable
+            origin = self._origin(variable)
+            if origin == _UNSET and (declared == last or (last and name not in self.records)):
+                fix = f"To bind it, see `diegod db bind {name} {self.app}`"
+                self.result.notes.append(f"{name} was unbound, and remains so. {fix}")
+            elif declared != last and origin in (_UNSET, name):
+                self._add_database(declared, last or AppDatabase(), engine, variable)
+            elif declared != last:
+                self._skip_database(name, variable, origin)
+
+    def _add_database(
+        self, declared: AppDatabase, last: AppDatabase, engine: ManagedEngine, variable: str
+    ) -> None:
+        record, changed = self.records.get(declared.name, Database()), deepcopy(declared)
+        for option in ("memory_mb", "size_mb"):
+            if getattr(declared, option) == getattr(last, option):
+                changed.ClearField(option)
+            elif 0 < getattr(declared, option) < getattr(record, option):
+                fix = f"To lower it, see `{short_command(record, 'db update')} --help`"
+                what = option.removesuffix("_mb")
+                self.result.notes.append(f"{declared.name} retains its larger {what}. {fix}")
+        change = enlargement(record, changed)
+        _check_database(declared, engine, variable, record, change)
+        if self._origin(variable) == _UNSET or change.ByteSize() or not record.has_server:
+            self.result.needs.databases.append(changed)
+        if all(_variable(each) != variable for each in self.result.bindings):
+            request = BindingRequest(declared.name, variable, engine=engine, scheme=declared.scheme)
+            self.result.bindings.append(request)
+
+    def _skip_database(self, name: str, variable: str, origin: str) -> None:
+        if any(each.name == origin for each in self.result.needs.databases):
+            why = f"the manifest's databases {origin} and {name} would both set {variable}"
+            fix = "Give one of them another variable, such as `as: REPORTS_URL`"
+            raise DeployError(Reason.INVALID_REQUEST, f"{why}. {fix}")
+        why = origin if origin == _OWN_VALUE else f"comes from database {origin}"
+        self.result.notes.append(f"{name} is not used, because {variable} {why}")
+
+    def add_secrets(self) -> None:
+        previous, flags = self.previous, self.result.flags
+        for each in (x for x in self.manifest.generated_secrets if not self._is_set(x.variable)):
+            name = each.variable
+            if name in self.unset or name not in variable_values(previous):
+                self._generate(each)
+                continue
+            # The same commit has removed it from `env` or `secrets`. Data can depend on the value.
+            flags.secrets.extend(x for x in previous.secrets if secret_target(x) == name)
+            if name in previous.environment_variables:
+                flags.environment_variables[name] = previous.environment_variables[name]
+            fix = f"To replace it with a generated one, push with --unset {name}"
+            self.result.notes.append(f"{name} retains its value. {fix}")
+
+    def add_app_json(self, file: AppJson) -> None:
+        """For a new app."""
+        names = (*file.variables, *file.generated, *file.required)
+        due = {each for each in names if not self._is_set(each)} - {*self.unset}
+        variables = {name: value for name, value in file.variables.items() if name in due}
+        self.result.flags.environment_variables.update(variables)
+        for name in (each for each in file.generated if each in due):
+            self._generate(GeneratedSecret(variable=name))
+        self.result.notes.extend(file.notes)
+        if added := ", ".join(sorted(due - {*file.required})):
+            self.result.notes.append(f"app.json sets {added}")
+        if missing := ", ".join(each for each in file.required if each in due):
+            fix = "Set that in manifest.yml, or with -e or --secret"
+            self.result.notes.append(f"app.json requires a value for {missing}. {fix}")
+        if others := ", ".join(each.name for each in file.add_ons if not each.engine):
+            fix = "Set their variables to those of your own services"
+            self.result.notes.append(f"Not created: the add-ons {others} of app.json. {fix}")
+
+    def suggest_databases(self, file: AppJson) -> None:
+        missing = {x.variable: x for x in file.add_ons if x.engine and not self._is_set(x.variable)}
+        if missing:
+            entries = ", ".join(_entries(self.app, [(x.engine, k) for k, x in missing.items()]))
+            self.result.notes.append(
+                f"Not created: the add-ons {', '.join(x.name for x in missing.values())} of "
+                f"app.json. For them, add this to the app in manifest.yml: databases: [{entries}]"
+            )
+
+    def _generate(self, secret: GeneratedSecret) -> None:
+        self.result.flags.secrets.append(generated_reference(self.app, secret.variable))
+        self.result.needs.generated_secrets.append(secret)
+
+    def _origin(self, variable: str) -> str:
+        """Return the database that provides a variable, `_OWN_VALUE` or `_UNSET`."""
+        urls = (x for x in self.merged.secrets if secret_target(x) == variable and is_url(x))
+        databases = [bound_database(each, self.app) for each in urls]
+        databases += (x.database for x in self.result.bindings if _variable(x) == variable)
+        is_set = variable in (*variable_values(self.merged), *referring(self.merged))
+        return next(filter(None, databases), _OWN_VALUE if is_set else _UNSET)
+
+    def _is_set(self, variable: str) -> bool:
+        """A binding also sets the separate variables of its engine, and those of frameworks."""
+        primary = (x for x in self.result.bindings if _variable(x) == SQL_VARIABLE)
+        derived = {
+            name
+            for each in filter(None, (x.engine for x in primary))
+            for name in (*each.separate_variables, *FRAMEWORK_VARIABLES)
+        }
+        is_added = variable in derived or variable in variable_values(self.result.flags)
+        return is_added or self._origin(variable) != _UNSET
+
+
+def _variable(request: BindingRequest) -> str:
+    return request.variable or (request.engine.variable if request.engine else "")
+
+
+def _check_database(
+    declared: AppDatabase,
+    engine: ManagedEngine,
+    variable: str,
+    record: Database,
+    change: DatabaseDefinition,
+) -> None:
+    subject, operation = f"the manifest's database {declared.name}", record.operation
+    is_starting = (
+        operation.kind == DatabaseOperation.CREATE and operation.state == operation.RUNNING
+    )
+    if record.engine not in ("", engine.name):
+        why = f"{subject} exists with the engine {record.engine}"
+        raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. Correct its `engine` or its name")
+    if record.name and not (record.has_server or is_starting):
+        raise DeployError(
+            Reason.RESOURCE_CONFLICT,
+            f"{subject} has no server, and a push does not start its retained data. To use that "
+            f"data, first run `{short_command(record, 'db create')}`. For an empty database, first "
+            f"run `{short_command(record, 'db rm', '--delete-data')}`",
+        )
+    problems = map(str, engine_problems(engine, record, change))
+    if why := variable_problem(variable, engine) or next(problems, ""):
+        raise DeployError(Reason.INVALID_REQUEST, f"{subject}: {why}")
+
+
+def _entries(app: str, databases: Sequence[tuple[str, str]]) -> Iterator[str]:
+    """Yield an entry of `databases` for each engine and variable, in YAML's flow style."""
+    for engine, variable in databases:
+        word = variable.removesuffix("_URL").replace("DATABASE", "db").lower().replace("_", "-")
+        options = [f"engine: {engine}"] * (engine != DEFAULT_ENGINE_NAME)
+        options += [f"as: {variable}"] * (variable not in (SQL_VARIABLE, "REDIS_URL"))
+        yield f"{{name: {app}-{word}, {', '.join(options)}}}" if options else f"{app}-{word}"

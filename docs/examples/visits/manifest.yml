@@ -1,0 +1,3 @@
+applications:
+- name: visits
+  databases: [visits-db]
