@@ -1,6 +1,7 @@
 """Reads the variables and the add-ons of the app.json of Heroku and Dokku. Pure."""
 
 import json
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
@@ -18,6 +19,7 @@ _ADD_ONS = {
     "jawsdb-maria": ("mariadb", "JAWSDB_MARIA_URL"),
     "cleardb": ("mariadb", "CLEARDB_DATABASE_URL"),
 }
+_CREDENTIAL = re.compile(r"(PASSWORD|SECRET|(SECRET|MASTER)_KEY(_BASE)?)$")
 
 
 @dataclass(frozen=True)
@@ -66,6 +68,8 @@ def _add_variable(found: AppJson, name: str, entry: dict[str, object]) -> str:
     value = json.dumps(value) if isinstance(value, bool) else value
     if not name.isascii() or any(variable_problems("", name)):
         return "an app cannot set that variable"
+    if value and entry.get("description") and _CREDENTIAL.search(name):
+        generator = "secret"  # Heroku's form shows the value as an example, which anyone can read
     if generator:
         if generator != "secret" or any(secret_key("", name)):
             return 'only the generator "secret" is supported, for names of letters and digits'

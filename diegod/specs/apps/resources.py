@@ -127,8 +127,9 @@ class ResourcePlanner:
         for name in (each for each in file.generated if each in due):
             self._generate(GeneratedSecret(variable=name))
         self.result.notes.extend(file.notes)
-        if added := ", ".join(sorted(due - {*file.required})):
-            self.result.notes.append(f"app.json sets {added}")
+        for verb, listed in (("sets", file.variables), ("generates", file.generated)):
+            if added := ", ".join(each for each in listed if each in due):
+                self.result.notes.append(f"app.json {verb} {added}")
         if missing := ", ".join(each for each in file.required if each in due):
             fix = "Set that in manifest.yml, or with -e or --secret"
             self.result.notes.append(f"app.json requires a value for {missing}. {fix}")

@@ -116,3 +116,10 @@ def test_app_json_retains_values_as_they_are_written():
     assert found.variables == {"A": "1.10", "B": "false", "C": "$A"}
     assert "line 1 column 10" in read_app_json('{"env": {,}}').notes[0]
     assert not read_app_json('{"expo": {"env": 1}}').notes
+
+
+def test_an_example_of_a_password_is_not_used():
+    example = {"description": "Change it", "value": "admin"}
+    env = {"ADMIN_PASSWORD": example, "MASTER_KEY": example, "ADMIN_USER": example}
+    found = read_app_json(json.dumps({"env": env}))
+    assert (found.variables, found.generated) == ({"ADMIN_USER": "admin"}, [*env][:2])
