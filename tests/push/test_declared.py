@@ -92,25 +92,25 @@ def test_two_apps_with_three_databases_need_one_push_each(cluster, databases):
 
 
 def test_only_app_connect_and_previews_create_what_a_commit_declares(cluster, databases, git_app):
-    app, domain = git_app("shop"), "shop-previews"
+    app, domain = git_app("market"), "market-previews"
     files = FILES | APP_JSON | {"Procfile": "web: gunicorn app:app"}
-    app.commit("one", files | manifest("shop", databases=["shop-db"], references=REFERENCES))
+    app.commit("one", files | manifest("market", databases=["shop-db"], references=REFERENCES))
     print(app.connect().succeeded().err)
-    first = cluster.request("shop", "/?visit=1").json
+    first = cluster.request("market", "/?visit=1").json
 
     app.run("previews", "--branch", "*").succeeded()
     cluster.run("domain", "allow", domain, "packages")
-    app.commit("two", files | manifest("shop", **SHOP), branch="cache")
+    app.commit("two", files | manifest("market", **SHOP), branch="cache")
     preview = cluster.request(f"{app.preview('cache')['app']}.{domain}").json
     assert (preview["visits"], preview["cache"], preview["key"] == first["key"]) == (0, True, False)
 
-    assert "diegod app connect shop" in app.failure(files | manifest("shop", **SHOP))
+    assert "diegod app connect market" in app.failure(files | manifest("market", **SHOP))
     assert databases.run("ls", "-d", "default", "-o", "name").out == "shop-db\n"
     app.run("connect").succeeded()
-    assert cluster.request("shop").json == first | {"cache": True}
+    assert cluster.request("market").json == first | {"cache": True}
 
     databases.run("create", "payroll", "--engine", "valkey")
     payroll = {"name": "payroll", "engine": "valkey", "as": "LOOT_URL"}
-    app.failure(files | manifest("shop", **SHOP | {"databases": [*SHOP["databases"], payroll]}))
+    app.failure(files | manifest("market", **SHOP | {"databases": [*SHOP["databases"], payroll]}))
     refused = app.run("connect")
     assert (refused.status, "--db payroll=LOOT_URL" in refused.err) == (4, True)

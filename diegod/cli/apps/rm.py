@@ -52,7 +52,12 @@ async def rm(
         found = await find_app(client, app_name(name))
         name, domain = found.app.name, found.app.domain
         count = instances_text(sum(lrp.instances for lrp in processes(found.lrps).values()))
+        config = usable_release(found).config
+        is_expiring = (
+            found.app.HasField("expires_at") and config.is_copy and config.manifest.databases
+        )
         parts = "releases and previews" if found.app.is_connected else "releases"
+        parts += " and the databases that were created for it" if is_expiring else ""
         question = f"Remove app {name} in domain {domain} ({count}), with all its {parts}?"
         if not is_agreed(question, yes=yes):
             session.say("nothing was removed")
@@ -71,8 +76,6 @@ async def rm(
             )
         if volumes := sorted({use.volume for lrp in found.lrps for use in lrp.needs.volumes}):
             session.say(f"its volumes remain: {', '.join(volumes)}. See diegod volume rm")
-        config = usable_release(found).config
-        is_expiring = found.app.HasField("expires_at") and config.manifest.databases and not detach
         if (databases := app_bindings(config, name)) and not is_expiring:
             session.say(f"its databases remain: {', '.join(databases)}. See diegod db rm")
         if databases and detach:
@@ -81,7 +84,7 @@ async def rm(
             waits = (wait_until_gone(session, client, lrp, removed=True) for lrp in found.lrps)
             await asyncio.gather(*waits)
             await revoke_unused(session, client, domain, name)
-        if is_expiring:
+        if is_expiring and not detach:
             await remove_expired(session, client, domain)
     if session.output not in (Output.TABLE, Output.WIDE):
         print_row(session, _VIEW, found.app)

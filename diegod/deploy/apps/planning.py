@@ -48,7 +48,7 @@ async def plan_app(
     inputs = await read_inputs(caller, client, target, options)
     found, current = inputs.found, inputs.found.current_release
     present = await app_lrps(client, found)
-    _require_values(current)
+    _require_values(current, present)
     prepared, resources = await inputs.prepare(inputs.base)
     directory = prepared.directory or target.directory
     source_ids(
@@ -77,11 +77,11 @@ async def plan_app(
     return [*(each for each in databases if each.changes_something), plan]
 
 
-def _require_values(current: Release) -> None:
-    if HIDDEN in (
-        *current.source.commands.values(),
-        *current.config.environment_variables.values(),
-    ):
+def _require_values(current: Release, lrps: Mapping[str, DesiredLrp]) -> None:
+    variables = (
+        x for each in lrps.values() for x in each.definition.environment_variables.values()
+    )
+    if HIDDEN in (*current.source.commands.values(), *variables):
         why = f"a plan compares the variables of {current.app}, which the role reader cannot see"
         raise DeployError(Reason.PERMISSION_DENIED, f"{why}. Use the credential of an operator")
 

@@ -11,7 +11,7 @@ from diegod.deploy.apps.container_data import remove_automatic_volumes, with_dat
 from diegod.deploy.apps.database_requests import existing_databases, requested_bindings
 from diegod.deploy.apps.originals import as_copy, find_original, protection_notes
 from diegod.deploy.apps.preparation import PreparedPush, prepare_push
-from diegod.deploy.apps.resources import checked_resources, remove_defaults
+from diegod.deploy.apps.resources import NeedsOperatorError, checked_resources, remove_defaults
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.caller import Caller
 from diegod.deploy.lookup.apps import usable_release
@@ -76,6 +76,8 @@ class PushInputs:
         added = await checked_resources(
             self.client, target, base, options.flags, unset, self.bindings
         )
+        if options.commit and not options.is_preview and added.needs.ByteSize():
+            raise NeedsOperatorError(added.needs, f"diegod app connect {target.name} -d {domain}")
         arguments = (added.flags, unset, self.present, added.bindings, self.found.lrps)
         prepared = await asyncio.to_thread(prepare_push, target, base, *arguments)
         check_references(prepared.config, own)

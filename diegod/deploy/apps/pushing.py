@@ -17,7 +17,7 @@ from diegod.deploy.apps.preflight import check_cells_run_images
 from diegod.deploy.apps.preparation import PreparedPush
 from diegod.deploy.apps.push_inputs import PushInputs, PushOptions, read_inputs
 from diegod.deploy.apps.releasing import Deployment
-from diegod.deploy.apps.resources import NeedsOperatorError, provide
+from diegod.deploy.apps.resources import provide
 from diegod.deploy.apps.result import DeployedApp, finish_deployment
 from diegod.deploy.apps.source_identity import SourceIdentity, source_digest, source_identity
 from diegod.deploy.apps.targets import PushTarget
@@ -87,10 +87,7 @@ async def _provide_builder(
 async def _provide(
     app: LockedApp, inputs: PushInputs, prepared: PreparedPush, needs: AppConfig
 ) -> None:
-    """The credential of a deployment from Git can create only the records of a preview."""
     options = inputs.options
-    if options.commit and not options.is_preview and needs.ByteSize():
-        raise NeedsOperatorError(needs, app.command("connect"))
     if not options.commit and (inputs.target.manifest or AppConfig()).databases:
         await remove_expired(app.caller, app.client, app.domain)
         await mark_expiring(app, needs, expires=inputs.expires and inputs.target.is_renamed)

@@ -160,6 +160,8 @@ async def _generate(app: LockedApp, declared: Sequence[GeneratedSecret]) -> None
         for each in declared
         if each.variable not in stored.keys
     }
+    if retained := ", ".join(x.variable for x in declared if x.variable not in values):
+        app.detail(f"The secret {name} already has {retained}")
     if values:
         app.step(f"Generating {', '.join(values)} in the secret {name}")
         await app.client.secrets.set(

@@ -228,7 +228,7 @@ async def test_a_commit_creates_nothing_in_production(project):
     error = await project.failure(commit=GitCommit(id="1" * 40), manages_roles=False)
     assert isinstance(error, NeedsOperatorError)
     assert "(database data, secret KEY)" in error.message
-    assert error.message.endswith("diegod app connect live")
+    assert error.message.endswith("diegod app connect live -d default")
     assert (project.operations, await project.secret("generated_live")) == ([], None)
 
 
