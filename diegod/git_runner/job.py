@@ -12,6 +12,7 @@ from diegod.contracts.builder import BuildError
 from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.push_inputs import PushOptions
 from diegod.deploy.apps.pushing import push_app
+from diegod.deploy.apps.resources import required_engine
 from diegod.deploy.apps.result import DeployedApp
 from diegod.deploy.apps.source_root import docker_context, find_workspace
 from diegod.deploy.apps.targets import PushTarget, push_targets
@@ -83,6 +84,8 @@ def job_target(caller: Caller, job: GitJob, directory: Path) -> PushTarget:
     if not job.preview_of:  # the name of the checkout's directory means nothing
         return target if target.is_copy else replace(target, original="")
     if (manifest := deepcopy(target.manifest)) is not None:
+        for database in (each for each in manifest.databases if each.engine):
+            database.engine = required_engine(database.engine).name  # `redis` means `valkey`
         for note in adapt_to_branch(manifest, job.preview_of, job.app):
             caller.note(f"note: {note}")
     return replace(

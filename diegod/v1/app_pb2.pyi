@@ -422,6 +422,7 @@ class AppConfig(_message.Message):
     DATABASES_FIELD_NUMBER: _builtins.int
     GENERATED_SECRETS_FIELD_NUMBER: _builtins.int
     REFERENCES_FIELD_NUMBER: _builtins.int
+    DEFAULT_VARIABLES_FIELD_NUMBER: _builtins.int
     release_command: _builtins.str
     """A shell command that runs once before the rollout. Empty: none"""
     no_route: _builtins.bool
@@ -504,6 +505,10 @@ class AppConfig(_message.Message):
     def references(self) -> _containers.RepeatedCompositeFieldContainer[Global___VariableReference]:
         """Each release puts their present values into `secrets` or `environment_variables`"""
 
+    @_builtins.property
+    def default_variables(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Those that app.json has set, and that nobody has changed"""
+
     def __init__(
         self,
         *,
@@ -531,10 +536,11 @@ class AppConfig(_message.Message):
         databases: _abc.Iterable[Global___AppDatabase] | None = ...,
         generated_secrets: _abc.Iterable[Global___GeneratedSecret] | None = ...,
         references: _abc.Iterable[Global___VariableReference] | None = ...,
+        default_variables: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "manifest", b"manifest", "original", b"original", "routes", b"routes"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_routes", b"adopted_routes", "backend", b"backend", "build", b"build", "database_variables", b"database_variables", "databases", b"databases", "environment_variables", b"environment_variables", "generated_secrets", b"generated_secrets", "is_copy", b"is_copy", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "original", b"original", "own_variables", b"own_variables", "processes", b"processes", "references", b"references", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_routes", b"adopted_routes", "backend", b"backend", "build", b"build", "database_variables", b"database_variables", "databases", b"databases", "default_variables", b"default_variables", "environment_variables", b"environment_variables", "generated_secrets", b"generated_secrets", "is_copy", b"is_copy", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "original", b"original", "own_variables", b"own_variables", "processes", b"processes", "references", b"references", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

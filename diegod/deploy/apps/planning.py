@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterator, Mapping
+from copy import deepcopy
 from dataclasses import replace
 
 from diegod.client import Client
@@ -29,7 +30,7 @@ from diegod.specs.apps.definitions import has_own_image
 from diegod.specs.apps.export_inputs import RunningApp
 from diegod.specs.apps.release_source import build_inputs, files_mark, record_source
 from diegod.specs.apps.resources import enlargement, generated_secret
-from diegod.specs.apps.settings_diff import app_changes
+from diegod.specs.apps.settings_diff import app_changes, manual_changes
 from diegod.specs.databases.plans import plan_database
 from diegod.specs.definition_diff import HIDDEN, FieldChange
 from diegod.specs.plan import Action, Plan
@@ -69,7 +70,7 @@ async def plan_app(
         Action.CREATE if before is None else Action.UPDATE if changes else Action.NONE,
         found.app.provenance.revision,
         changes=(*changes,),
-        retained=(*app_changes(fresh, after),) if before else (),
+        retained=(*manual_changes(fresh, after),) if before else (),
         notes=(*prepared.notes, *_state_notes(inputs, prepared)),
         kind="app",
     )
@@ -126,7 +127,12 @@ def _declared_config(inputs: PushInputs, prepared: PreparedPush) -> AppConfig:
     """Return the configuration that a new app would get from the same source and flags."""
     pushed, options = prepared.config, inputs.options
     target, _ = inputs.adapted(inputs.found.current_release.config)
-    added = plan_resources(target, None, options.flags, (), inputs.bindings, {})
+    flags, defaults = deepcopy(options.flags), pushed.default_variables
+    flags.secrets.extend(x for x in pushed.secrets if x.environment_variable in defaults)
+    flags.environment_variables.update(
+        {k: v for k, v in pushed.environment_variables.items() if k in defaults}
+    )
+    added = plan_resources(replace(target, has_source=False), None, flags, (), inputs.bindings, {})
     config = merge_config(
         detected=commands_of(pushed), manifest=target.manifest, flags=added.flags
     ).config

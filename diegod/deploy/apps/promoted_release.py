@@ -49,7 +49,7 @@ async def promoted_release(
     is_preview = target.is_renamed or found.app.HasField("expires_at")
     requests = requested_bindings(app.caller, (), target.services, is_preview=is_preview)
     bindings = await existing_databases(app.caller, app.client, requests, target.manifest)
-    target = replace(target, is_promoted=True)
+    target = replace(target, has_source=False)
     added = await checked_resources(app.client, target, current, flags, (), bindings)
     try:
         config, merge_notes = promoted_config(

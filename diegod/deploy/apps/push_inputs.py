@@ -11,7 +11,7 @@ from diegod.deploy.apps.container_data import remove_automatic_volumes, with_dat
 from diegod.deploy.apps.database_requests import existing_databases, requested_bindings
 from diegod.deploy.apps.originals import as_copy, find_original, protection_notes
 from diegod.deploy.apps.preparation import PreparedPush, prepare_push
-from diegod.deploy.apps.resources import NeedsOperatorError, checked_resources, remove_defaults
+from diegod.deploy.apps.resources import NeedsOperatorError, checked_resources, remove_outdated
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.caller import Caller
 from diegod.deploy.lookup.apps import usable_release
@@ -71,7 +71,7 @@ class PushInputs:
             remove_automatic_volumes(self.present, target.name, domain)
             if base:
                 remove_automatic_volumes(base.config, target.name, domain)
-                remove_defaults(base.config, target)
+                remove_outdated(base.config, target)
         target, notes = self.adapted(own)
         added = await checked_resources(
             self.client, target, base, options.flags, unset, self.bindings

@@ -88,8 +88,10 @@ async def _provide(
     app: LockedApp, inputs: PushInputs, prepared: PreparedPush, needs: AppConfig
 ) -> None:
     options = inputs.options
-    if not options.commit and (inputs.target.manifest or AppConfig()).databases:
+    declares = bool((inputs.target.manifest or AppConfig()).databases)
+    if declares and not options.commit:
         await remove_expired(app.caller, app.client, app.domain)
+    if (declares or app.current is None or options.expires_in_ms == 0) and not options.commit:
         await mark_expiring(app, needs, expires=inputs.expires and inputs.target.is_renamed)
     await provide(app, needs)
     if options.commit:

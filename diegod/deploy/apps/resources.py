@@ -7,7 +7,7 @@ from copy import deepcopy
 from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.locked_app import LockedApp
-from diegod.deploy.apps.source_notes import app_json_text
+from diegod.deploy.apps.manifest_file import read_app_file
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.databases.bound_apps import bound_names
 from diegod.deploy.databases.operations import DatabaseOptions, create_database, update_database
@@ -17,9 +17,9 @@ from diegod.engines.registry import engine_named, installed_engines, why_missing
 from diegod.models.databases.names import DEFAULT_ENGINE_NAME
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
-from diegod.specs.apps.app_json import read_app_json
-from diegod.specs.apps.bindings import BindingRequest
-from diegod.specs.apps.config import IMAGE_COMMAND, merge_config
+from diegod.specs.apps.app_json import AppJson, read_app_json
+from diegod.specs.apps.bindings import BindingRequest, remove_binding
+from diegod.specs.apps.config import IMAGE_COMMAND, merge_config, unset_variables
 from diegod.specs.apps.resources import AppResources, ResourcePlanner, enlargement, generated_secret
 from diegod.specs.databases.engine import ManagedEngine, unknown_engine
 from diegod.v1.app_pb2 import AppConfig, GeneratedSecret, Release
@@ -57,7 +57,7 @@ def plan_resources(
     records: Mapping[str, Database],
 ) -> AppResources:
     """It does not use the cluster. `base` can be a failed first push. Raises DeployError."""
-    file = read_app_json(app_json_text(target))
+    file = _app_json(target)
     previous = base.config if base else AppConfig()
     is_new = base is None or base.state != Release.CURRENT
     merged = merge_config(
@@ -77,8 +77,11 @@ def plan_resources(
         engine_named=required_engine,
         result=AppResources(deepcopy(flags), [*bindings]),
     )
+    for name in (x.name for x in planner.manifest.databases if x.name in target.siblings):
+        why = f"the manifest has both an app and a database named {name}"
+        raise DeployError(Reason.INVALID_REQUEST, f"{why}. Name the database {name}-db")
     planner.add_databases()
-    planner.add_secrets()
+    planner.add_secrets(previous.manifest.generated_secrets)
     if is_new:
         planner.add_app_json(file)
     if not target.is_renamed:
@@ -86,12 +89,23 @@ def plan_resources(
     return planner.result
 
 
-def remove_defaults(config: AppConfig, target: PushTarget) -> None:
-    """Remove what app.json gave a failed first push, because the manifest can declare it by now."""
-    defaults = read_app_json(app_json_text(target)).variables
-    for name, _ in defaults.items() & config.environment_variables.items():
-        if name not in config.manifest_variables:
-            del config.environment_variables[name]
+def _app_json(target: PushTarget) -> AppJson:
+    """Read it even if it is not uploaded: .dockerignore files often list it."""
+    path = target.directory / "app.json"
+    if target.image or not (target.has_source and path.is_file()):
+        return AppJson()
+    try:
+        return read_app_json(read_app_file(path))
+    except DeployError as error:
+        return AppJson(notes=[f"Not applied: {error.message}"])
+
+
+def remove_outdated(draft: AppConfig, target: PushTarget) -> None:
+    """Remove what the source gave a failed first push, because it can have been corrected."""
+    unset_variables(draft, [*draft.default_variables], in_builds=False)
+    declared = {each.name for each in (target.manifest or draft.manifest).databases}
+    for name in {each.name for each in draft.manifest.databases} - declared:
+        remove_binding(draft, target.name, name)
 
 
 def required_engine(name: str) -> ManagedEngine:

@@ -10,7 +10,6 @@ from diegod.builders.app_source import AppSource
 from diegod.builders.server_configs import has_access_rule
 from diegod.client.sources import SourceError, SourceTree
 from diegod.client.sources.notes import list_paths
-from diegod.deploy.apps.targets import PushTarget
 from diegod.models import limits
 from diegod.v1.app_pb2 import AppConfig
 from diegod.world.text_files import optional_text
@@ -67,11 +66,6 @@ def app_json_notes(app: AppSource, directory: Path, config: AppConfig) -> Iterat
     """Report on app.json, even if it is not uploaded: .dockerignore files often list it."""
     schedules = {each.name: each.command for each in config.schedules}
     yield from cron_advice(app, _text(directory / "app.json"), schedules)
-
-
-def app_json_text(target: PushTarget) -> str:
-    """An image and a promotion have no source."""
-    return "" if target.image or target.is_promoted else _text(target.directory / "app.json")
 
 
 def _text(path: Path) -> str:

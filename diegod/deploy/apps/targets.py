@@ -36,7 +36,7 @@ class PushTarget:
     is_copy: bool = False  # the manifest names another app
     original: str = ""  # with another --name: the name that the app would have without it
     manifest_file: ManifestFile | None = None  # for the release's record
-    is_promoted: bool = False  # it has no directory
+    has_source: bool = True  # False: `directory` is not read, as in a promotion
     siblings: tuple[str, ...] = ()  # the manifest's apps, which can declare the same database
 
 

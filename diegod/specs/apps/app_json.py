@@ -19,6 +19,7 @@ _ADD_ONS = {
     "jawsdb-maria": ("mariadb", "JAWSDB_MARIA_URL"),
     "cleardb": ("mariadb", "CLEARDB_DATABASE_URL"),
 }
+_SWITCHES = ("true", "false", "yes", "no", "on", "off", "0", "1")
 _CREDENTIAL = re.compile(r"(PASSWORD|SECRET|(SECRET|MASTER)_KEY(_BASE)?)$")
 
 
@@ -68,7 +69,8 @@ def _add_variable(found: AppJson, name: str, entry: dict[str, object]) -> str:
     value = json.dumps(value) if isinstance(value, bool) else value
     if not name.isascii() or any(variable_problems("", name)):
         return "an app cannot set that variable"
-    if value and entry.get("description") and _CREDENTIAL.search(name):
+    is_example = value and entry.get("description") and str(value).lower() not in _SWITCHES
+    if is_example and _CREDENTIAL.search(name):
         generator = "secret"  # Heroku's form shows the value as an example, which anyone can read
     if generator:
         if generator != "secret" or any(secret_key("", name)):

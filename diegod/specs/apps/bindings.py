@@ -12,6 +12,7 @@ from diegod.specs.apps.config import (
     merge_environment,
     referring,
     secret_target,
+    unset_variables,
     variable_values,
 )
 from diegod.specs.databases import credentials
@@ -297,6 +298,8 @@ def _add_framework_variables(config: AppConfig, app: str) -> list[str]:
     primary = _reference(config, SQL_VARIABLE)
     if not (database := bound_database(primary, app)):
         return []
+    read = {x for group in _GROUPS if {*group} & {*config.database_variables} for x in group}
+    unset_variables(config, [*read.intersection(config.default_variables)], in_builds=False)
     variables, notes = config.environment_variables, []
     for each in config.secrets:
         is_named = without_scheme(each.key) == secret_target(each)
@@ -351,9 +354,13 @@ def remove_binding(config: AppConfig, app: str, database: str) -> None:
 def retain_bindings(config: AppConfig, current: AppConfig, app: str) -> None:
     """For a rollback: a variable that is bound in either release gets its state in `current`.
 
-    References are restored, and refer to the current bindings.
+    References are restored, unless that would change which database a variable comes from.
     """
-    _retain(config, current, app, {*referring(config), *referring(current)})
+    urls = {secret_target(each) for each in current.secrets if bound_database(each, app)}
+    own = urls - {*referring(current)}
+    restored = {x.variable for x in config.references if x.source in own and x.variable not in own}
+    restored.update(each for each in referring(current) if not has_variable(config, each))
+    _retain(config, current, app, restored)
     _retain(config.build, current.build, app, set())
     add_derived_variables(config, app)
 
@@ -363,10 +370,15 @@ def _retain(
 ) -> None:
     secrets = [*old.secrets, *now.secrets]
     bound = {secret_target(each) for each in secrets if bound_database(each, app)} - restored
-    variables = {name: x for name, x in now.environment_variables.items() if name in bound}
-    secrets = [each for each in now.secrets if secret_target(each) in bound]
+    retained = AppConfig(
+        environment_variables={k: v for k, v in now.environment_variables.items() if k in bound},
+        secrets=[each for each in now.secrets if secret_target(each) in bound],
+    )
+    if isinstance(old, AppConfig) and isinstance(now, AppConfig):
+        unset_variables(old, [*bound & {*referring(old)}], in_builds=False)
+        retained.references.extend(each for each in now.references if each.variable in bound)
     remove_where(old.secrets, lambda each: secret_target(each) in bound)
-    merge_environment(old, AppConfig(environment_variables=variables, secrets=secrets))
+    merge_environment(old, retained)
 
 
 def has_variable(config: AppConfig, variable: str) -> bool:

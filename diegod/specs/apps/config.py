@@ -130,6 +130,9 @@ def merge_environment(into: AppConfig | BuildConfig, layer: AppConfig | BuildCon
         unset_variables(into, referring(layer), in_builds=False)
         remove_where(into.references, lambda each: each.variable in replaced)
         into.references.extend(layer.references)
+        into.default_variables[:] = sorted(
+            {*into.default_variables} - replaced | {*layer.default_variables}
+        )
     secrets = [each for each in into.secrets if secret_target(each) not in replaced]
     del into.secrets[:]
     into.secrets.extend([*secrets, *layer.secrets])
@@ -149,6 +152,7 @@ def unset_variables(
     """Remove variables, secrets and references, and return notes."""
     known = {*variable_values(config), *variable_values(config.build), *referring(config)}
     remove_where(config.references, lambda each: each.variable in names)
+    remove_where(config.default_variables, lambda each: each in names)
     for scope in (config, config.build) if in_builds else (config,):
         secrets = [each for each in scope.secrets if secret_target(each) not in names]
         del scope.secrets[:]

@@ -53,11 +53,18 @@ def record_own_variables(
     config: AppConfig | BuildConfig, given: AppConfig | BuildConfig
 ) -> set[str]:
     """Record the variables that an operator sets, and return those that were not recorded yet."""
-    added = variable_values(given).keys() - config.own_variables
+    added = variable_values(given).keys() - config.own_variables - _automatic(given)
     config.own_variables[:] = sorted(
         variable_values(config).keys() & {*config.own_variables, *added}
     )
     return added
+
+
+def _automatic(config: AppConfig | BuildConfig) -> set[str]:
+    """Return the variables that references and app.json have set."""
+    return (
+        {*referring(config), *config.default_variables} if isinstance(config, AppConfig) else set()
+    )
 
 
 def _variables(
@@ -69,7 +76,7 @@ def _variables(
 ) -> list[str]:
     new, old, declared = map(variable_values, (config, previous, last))
     own = {x for x in old if x in previous.own_variables or old[x] != declared.get(x)} - {*unset}
-    own -= {*referring(previous)} if isinstance(previous, AppConfig) else set()
+    own -= _automatic(previous)
     lost = sorted(x for x in own - variable_values(flags).keys() if new.get(x) != old[x])
     variables = {k: v for k, v in previous.environment_variables.items() if k in lost}
     secrets = [each for each in previous.secrets if secret_target(each) in lost]

@@ -11,9 +11,15 @@ from diegod.models.databases.names import DEFAULT_ENGINE_NAME, short_command
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.apps.app_json import AppJson
-from diegod.specs.apps.bindings import BindingRequest, bound_database, is_url, variable_problem
+from diegod.specs.apps.bindings import (
+    BindingRequest,
+    app_bindings,
+    bound_database,
+    is_url,
+    variable_problem,
+)
 from diegod.specs.apps.config import referring, secret_target, variable_values
-from diegod.specs.databases.binding_values import FRAMEWORK_VARIABLES, SQL_VARIABLE
+from diegod.specs.databases.binding_values import SQL_VARIABLE
 from diegod.specs.databases.engine import ManagedEngine
 from diegod.specs.databases.plans import engine_problems
 from diegod.v1.app_pb2 import AppConfig, AppDatabase, GeneratedSecret
@@ -68,14 +74,20 @@ class ResourcePlanner:
             name, last = declared.name, earlier.get(declared.name)
             engine = self.engine_named(declared.engine or DEFAULT_ENGINE_NAME)
             variable = declared.variable or engine.variable
-            origin = self._origin(variable)
-            if origin == _UNSET and (declared == last or (last and name not in self.records)):
-                fix = f"To bind it, see `diegod db bind {name} {self.app}`"
-                self.result.notes.append(f"{name} was unbound, and remains so. {fix}")
+            origin, before = self._origin(variable), self.previous
+            was_bound = any(secret_target(x) == variable and is_url(x) for x in before.secrets)
+            if variable in self.unset and not was_bound:
+                last = None  # the user has removed the value that took its place
+            is_bound = name in app_bindings(self.merged, self.app)
+            if origin == _UNSET and last and (declared == last or not is_bound):
+                fix = f"To apply its declaration again, push with --unset {variable}"
+                self.result.notes.append(f"{name} is declared, but remains unbound. {fix}")
             elif declared != last and origin in (_UNSET, name):
                 self._add_database(declared, last or AppDatabase(), engine, variable)
             elif declared != last:
                 self._skip_database(name, variable, origin)
+        for each in self.result.bindings:
+            _check_parts(each, self.merged)
 
     def _add_database(
         self, declared: AppDatabase, last: AppDatabase, engine: ManagedEngine, variable: str
@@ -101,22 +113,28 @@ class ResourcePlanner:
             why = f"the manifest's databases {origin} and {name} would both set {variable}"
             fix = "Give one of them another variable, such as `as: REPORTS_URL`"
             raise DeployError(Reason.INVALID_REQUEST, f"{why}. {fix}")
-        why = origin if origin == _OWN_VALUE else f"comes from database {origin}"
+        why = f"comes from database {origin}"
+        if origin == _OWN_VALUE:
+            why = f"{origin}. To use the database instead, push with --unset {variable}"
         self.result.notes.append(f"{name} is not used, because {variable} {why}")
 
-    def add_secrets(self) -> None:
+    def add_secrets(self, last: Sequence[GeneratedSecret]) -> None:
+        """`last` are those of the previous attempt, which can have failed."""
         previous, flags = self.previous, self.result.flags
-        for each in (x for x in self.manifest.generated_secrets if not self._is_set(x.variable)):
-            name = each.variable
-            if name in self.unset or name not in variable_values(previous):
-                self._generate(each)
-                continue
-            # The same commit has removed it from `env` or `secrets`. Data can depend on the value.
-            flags.secrets.extend(x for x in previous.secrets if secret_target(x) == name)
-            if name in previous.environment_variables:
-                flags.environment_variables[name] = previous.environment_variables[name]
+        for each in self.manifest.generated_secrets:
+            name, is_set = each.variable, self._is_set(each.variable)
             fix = f"To replace it with a generated one, push with --unset {name}"
-            self.result.notes.append(f"{name} retains its value. {fix}")
+            if not is_set and (name in self.unset or name not in variable_values(previous)):
+                self._generate(each)
+            elif not is_set:  # this commit removes it from `env` or `secrets`, but data can need it
+                flags.secrets.extend(x for x in previous.secrets if secret_target(x) == name)
+                if name in previous.environment_variables:
+                    flags.environment_variables[name] = previous.environment_variables[name]
+                self.result.notes.append(f"{name} retains its value. {fix}")
+            elif each not in last:
+                if generated_reference(self.app, name) in self.merged.secrets:
+                    fix = f"To replace it: diegod secret set {generated_secret(self.app)} {name}=-"
+                self.result.notes.append(f"{name} is not generated, because it has a value. {fix}")
 
     def add_app_json(self, file: AppJson) -> None:
         """For a new app."""
@@ -126,6 +144,7 @@ class ResourcePlanner:
         self.result.flags.environment_variables.update(variables)
         for name in (each for each in file.generated if each in due):
             self._generate(GeneratedSecret(variable=name))
+        self.result.flags.default_variables.extend(due - {*file.required})
         self.result.notes.extend(file.notes)
         for verb, listed in (("sets", file.variables), ("generates", file.generated)):
             if added := ", ".join(each for each in listed if each in due):
@@ -159,19 +178,25 @@ class ResourcePlanner:
         return next(filter(None, databases), _OWN_VALUE if is_set else _UNSET)
 
     def _is_set(self, variable: str) -> bool:
-        """A binding also sets the separate variables of its engine, and those of frameworks."""
-        primary = (x for x in self.result.bindings if _variable(x) == SQL_VARIABLE)
-        derived = {
-            name
-            for each in filter(None, (x.engine for x in primary))
-            for name in (*each.separate_variables, *FRAMEWORK_VARIABLES)
-        }
+        """A binding also sets the separate variables of its engine."""
+        engines = (
+            x.engine for x in self.result.bindings if x.engine and _variable(x) == x.engine.variable
+        )
+        derived = {name for each in engines for name in each.separate_variables}
         is_added = variable in derived or variable in variable_values(self.result.flags)
         return is_added or self._origin(variable) != _UNSET
 
 
 def _variable(request: BindingRequest) -> str:
     return request.variable or (request.engine.variable if request.engine else "")
+
+
+def _check_parts(request: BindingRequest, config: AppConfig) -> None:
+    parts = request.engine.binding_values("host", "role", "password") if request.engine else None
+    for each in (x for x in config.references if x.source == _variable(request)):
+        if parts and each.part not in parts:
+            why = f"{each.variable}: a binding of database {request.database} has no {each.part}"
+            raise DeployError(Reason.INVALID_REQUEST, why)
 
 
 def _check_database(

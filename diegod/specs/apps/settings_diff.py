@@ -1,8 +1,9 @@
 """Compares two states of an app, in the terms of its manifest. Pure.
 
-No text has the value of a variable, of a ((variable)) or of a request header.
+No text has the value of a variable or a header. Commands and paths have no ((variable))'s value.
 """
 
+import re
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from typing import Any, NamedTuple
@@ -10,7 +11,6 @@ from typing import Any, NamedTuple
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.network.route_option_text import OPTION_NAMES, option_texts
 from diegod.models.network.route_options import option_fields
-from diegod.models.network.routes import route_name
 from diegod.specs.apps.bindings import bound_database, is_implied, is_url
 from diegod.specs.apps.config import commands_of, process_of, secret_target, variable_values
 from diegod.specs.apps.export import build_keys, process_keys
@@ -30,6 +30,7 @@ _DESCRIBED = (
     *("process_guid", "name", "instances", "environment_variables", "secrets", "sidecars"),
     *("routes", "disk_mb", "start_timeout_ms", "stop_timeout_ms", "autoscale", "check_definition"),
 )
+_FREE_OPTIONS = ("request_headers", "response_headers", "error_pages")
 _SET = "(set)"
 
 
@@ -58,6 +59,13 @@ def app_changes(old: RunningApp | None, new: RunningApp) -> list[FieldChange]:
     return changes
 
 
+def manual_changes(fresh: RunningApp, pushed: RunningApp) -> list[FieldChange]:
+    """`fresh` is a new app from the same source. A reference follows what is listed itself."""
+    shared = [x for x in pushed.release.config.references if x in fresh.release.config.references]
+    followers = {f"env.{each.variable}" for each in shared}
+    return [each for each in app_changes(fresh, pushed) if each.path not in followers]
+
+
 def _text(setting: _Setting | None) -> str | None:
     return setting.text if setting else None
 
@@ -80,26 +88,22 @@ def _settings(app: RunningApp) -> _Settings:
     yield from _of_all([dict(_shared(release, each)) for each in app.definitions.values()])
     for name, _ in sorted(variable_values(config.build).items()):
         yield f"build.env.{name}", _variable(release, config.build, name)
-    yield from _leaves(
-        "build", {**build_keys(config.build), "databases": config.build.uses_databases}
-    )
+    build = build_keys(config.build) | {"databases": config.build.uses_databases}
+    yield from _leaves(release, "build", build)
     if config.release_command:
         yield "release-command", _command(release, commands_of(config)[RELEASE])
     for name, lrp in app.definitions.items():
         process, path = process_of(config, name) or AppProcess(), f"processes.{name}"
         yield f"{path}.command", _command(release, process.command)
-        yield from _leaves(path, process_keys(process, lrp))
+        yield from _leaves(release, path, process_keys(process, lrp))
         commands = {each.name: each.command for each in process.sidecars}
-        for sidecar in lrp.sidecars:
-            yield (
-                f"{path}.sidecars.{sidecar.name}",
-                _command(release, commands.get(sidecar.name, HIDDEN)),
-            )
+        for sidecar in (each.name for each in lrp.sidecars):
+            yield f"{path}.sidecars.{sidecar}", _command(release, commands.get(sidecar, HIDDEN))
     yield from _routes(app)
-    for each in app.schedules:
-        command = _command(release, each.command if each in config.schedules else HIDDEN)
-        text = f"{each.cron} {each.time_zone or 'UTC'}: {command.text}"
-        yield f"schedules.{each.name}", _Setting(text, each)
+    for each in app.schedules:  # a schedule can outlast the record of its ((variables))
+        path = f"schedules.{each.name}"
+        yield f"{path}.cron", _Setting(f"{each.cron} {each.time_zone}".rstrip())
+        yield f"{path}.command", _Setting(HIDDEN, (each.command, each.timeout_ms))
 
 
 def _of_all(processes: list[dict[str, _Setting]]) -> _Settings:
@@ -116,10 +120,8 @@ def _shared(release: Release, lrp: LrpDefinition) -> _Settings:
     remove_where(own.secrets, lambda x: is_implied(x, config, release.app) and not is_url(x))
     for name in variable_values(own):
         if name != "PORT" or name in config.environment_variables:
-            yield (
-                f"{'secrets' if name.startswith('/') else 'env'}.{name}",
-                _variable(release, own, name),
-            )
+            key = "secrets" if name.startswith("/") else "env"
+            yield f"{key}.{name}", _variable(release, own, name)
     for mount in (each for each in lrp.volume_mounts if each.volume):
         text = f"{mount.volume}/{mount.subpath}".rstrip("/") + ", read-only" * mount.read_only
         yield f"volumes.{mount.path}", _Setting(text, mount.SerializeToString())
@@ -132,27 +134,28 @@ def _variable(release: Release, scope: AppConfig | BuildConfig, name: str) -> _S
     value, database = scope.environment_variables.get(name), bound_database(secret, release.app)
     references = release.config.references if isinstance(scope, AppConfig) else ()
     if reference := next((each for each in references if each.variable == name), None):
-        return _Setting(
-            f"{reference.source}.{reference.part}", value if database else (value, secret.name)
-        )
+        other = "" if database else secret.name
+        return _Setting(f"{reference.source}.{reference.part}", (value, other))
     if database and is_url(secret):
         read_only = "read-only" * binding_of(secret.name).is_read_only
-        return _Setting(
-            ", ".join(filter(None, (f"database {database}", scheme_of(secret.key), read_only)))
-        )
+        words = (f"database {database}", scheme_of(secret.key), read_only)
+        return _Setting(", ".join(filter(None, words)))
     if secret.name == generated_secret(release.app):
         return _Setting("a generated secret", secret.key)
-    return _Setting(
-        f"secret {secret.name}/{secret.key}".rstrip("/") if secret.name else HIDDEN, value
-    )
+    if secret.name:
+        return _Setting(f"secret {secret.name}/{secret.key}".rstrip("/"))
+    return _Setting(HIDDEN, value)
 
 
 def _command(release: Release, command: str) -> _Setting:
     """Without a record of the manifest, it is unknown what its ((variables)) have put there."""
-    text = command if release.source.HasField("manifest") or not command else HIDDEN
-    for value in sorted(filter(None, release.source.manifest.variables.values()), key=len)[::-1]:
-        text = HIDDEN.join(text.split(value))
-    return _Setting(text or "the command of the image", command)
+    text = _masked(release, command) if release.source.HasField("manifest") else HIDDEN
+    return _Setting(text if command else "the command of the image", command)
+
+
+def _masked(release: Release, text: str) -> str:
+    values = sorted(filter(None, release.source.manifest.variables.values()), key=len, reverse=True)
+    return re.sub("|".join(map(re.escape, values)), HIDDEN, text) if values else text
 
 
 def _routes(app: RunningApp) -> _Settings:
@@ -160,20 +163,23 @@ def _routes(app: RunningApp) -> _Settings:
     for tcp in routes.tcp:
         yield f"routes.tcp:{tcp.external_port}", _Setting(_SET)
     for route in (each for each in routes.http if not is_redundant(app, each)):
-        path, texts = f"routes.{route_name(route)}", dict(option_texts(route))
-        yield path, _Setting(_SET)
+        path = f"routes.{route.hostname}{_masked(app.release, route.path.rstrip('/'))}"
+        texts = dict(option_texts(route))
+        yield path, _Setting(_SET, route.path)
         for name in option_fields(route):
             key = OPTION_NAMES[name]
-            text = HIDDEN if name in ("request_headers", "error_pages") else texts.get(key, _SET)
+            text = HIDDEN if name in _FREE_OPTIONS else texts.get(key, _SET)
             yield f"{path}.{key}", _Setting(text, getattr(route, name))
 
 
-def _leaves(path: str, keys: Mapping[str, Any]) -> _Settings:
+def _leaves(release: Release, path: str, keys: Mapping[str, Any]) -> _Settings:
     for key, value in keys.items():
         if isinstance(value, dict):
-            yield from _leaves(f"{path}.{key}", value)
+            yield from _leaves(release, f"{path}.{key}", value)
+        elif value and key == "command":
+            yield f"{path}.{key}", _command(release, value)
+        elif value and key.endswith("endpoint"):  # its query can have a token
+            yield f"{path}.{key}", _Setting(_masked(release, value).partition("?")[0], value)
         elif value is not None and value is not False and value != []:
-            yield (
-                f"{path}.{key}",
-                _Setting(" ".join(value) if isinstance(value, list) else str(value)),
-            )
+            text = " ".join(value) if isinstance(value, list) else str(value)
+            yield f"{path}.{key}", _Setting(text)

@@ -33,8 +33,11 @@ SECOND = FIRST | {
     "routes": [{"route": "shop.test"}],
     "schedules": [MAIL | {"cron": "0 1 * * *"}],
     "memory": "96M",
+    "build": {"command": "make KEY=((key))"},
+    "health_check_type": "http",
+    "health_check_http_endpoint": "/((key))?token=hush",
     "processes": [{"type": "worker", "command": "work", "memory": "64M"}],
-    "route_options": {"request-header": {"X-Key": "hush-2"}},
+    "route_options": {"request-header": {"X-Key": "hush-2"}, "response-header": {"A": "((key))"}},
 }
 VAR = ["key=hush-key"]
 
@@ -83,11 +86,13 @@ async def test_a_plan_predicts_the_push(project):
         "processes.worker.command": (None, "work"),
         "routes.shop.test": (None, "(set)"),
         "routes.live.apps.test.request-header": ("(hidden)", "(hidden)"),
-        "schedules.mail": tuple(f"0 {x} * * * UTC: mail --key (hidden)" for x in "01"),
+        "schedules.mail.cron": ("0 0 * * *", "0 1 * * *"),
+        "build.command": (None, "make KEY=(hidden)"),
     }.items() <= texts(plan.changes).items()
     await project.push(var=VAR)
     done = app_changes(before, await read_running_app(project.api, "live"))
-    assert texts(x for x in done if not x.path.endswith("rootfs")) == texts(plan.changes)
+    planned = texts(each for each in plan.changes if each.path != "image")
+    assert texts(each for each in done if not each.path.endswith("rootfs")) == planned
     assert (await project.plans(var=VAR))[0].action is Action.NONE
 
 

@@ -53,7 +53,7 @@ class Project:
 
     async def build(self, app, prepared, commit, *, no_cache):
         self.builds += 1
-        files = sorted((x.name, x.read_text()) for x in self.directory.iterdir() if x.is_file())
+        files = sorted((x.name, x.read_bytes()) for x in self.directory.iterdir() if x.is_file())
         digest = f"sha256:{hashlib.sha256(repr(files).encode()).hexdigest()}"
         image = {"digest": digest, "built_domain": app.domain}
         await self.ann.teams.bbs.done(ADMIN, keep_image={"image": image})

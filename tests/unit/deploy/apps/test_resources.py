@@ -88,8 +88,9 @@ async def test_flags_and_present_values_win(project):
     }
     assert not project.operations
     assert not await project.secret("generated_live")
-    await project.push(unset=["OLD"])
-    assert (await project.variables())["OLD"] == "generated_live/OLD"
+    await project.push(unset=["OLD", "REDIS_URL"])
+    variables = await project.variables()
+    assert (variables["OLD"], variables["REDIS_URL"]) == ("generated_live/OLD", "jobs/url")
 
 
 async def test_a_flag_can_name_a_declared_database(project):
@@ -143,7 +144,7 @@ async def test_a_wrong_declaration_deploys_nothing(project, keys, message):
     error = await project.failure()
     assert message in " ".join([error.message, *error.details])
     assert project.project.builds == 0
-    assert all(each[1] == "jobs" for each in project.operations)
+    assert not project.operations
 
 
 async def test_apps_of_one_manifest_share_a_database(project):
@@ -159,9 +160,12 @@ async def test_a_removed_database_is_not_revived_or_created_again(project):
     project.declare(databases=["data"])
     await project.push()
     await unbind(project, "data")
+    project.declare(databases=[{"name": "data", "size": "4G"}])
+    await project.push()
+    assert await project.variables() == {}
     await project.ann.teams.call(ADMIN, "DatabaseService/Remove", name="data")
     await changes.roll_back(project.ann, project.api, "live", 1)
-    assert "data was unbound" in await project.push()
+    assert "data is declared, but remains unbound" in await project.push()
     assert await project.variables() == {}
     await project.api.apps.remove("live")
     error = await project.failure()
@@ -212,7 +216,9 @@ async def test_only_the_databases_of_an_expired_copy_are_removed(project):
     project.declare(databases=["data"], generated_secrets=["KEY"])
     for name in ("gone", "kept", "running"):
         await project.push(name, expires_in_ms=3_600_000)
+    project.declare()
     await project.push("kept", expires_in_ms=0)
+    project.declare(databases=["data"], generated_secrets=["KEY"])
     for name in ("gone", "kept"):
         await project.api.apps.remove(name)
     await project.push()
@@ -236,11 +242,12 @@ async def test_app_json_fills_the_variables_of_a_new_app(project):
     env = {"PLAIN": "a", "NUMBER": {"value": 1.50}, "FLAG": "no", "OWN": "no", "UNSET": "no"}
     env |= {"KEY": {"generator": "secret"}, "NEEDED": {}, "OPTIONAL": {"required": False}}
     env |= {"DATABASE_URL": "sqlite://", "SALT": "change me"}
-    project.app_json(env=env)
+    project.app_json(env=env | {"PLAIN": "wrong", "GONE": "wrong"})
     project.declare(env={"OWN": "manifest"})
     project.project.task_result.return_value = Task(failed=True)
     await project.failure(env={"FLAG": "flag"}, unset=["UNSET"])
     project.project.task_result.return_value = Task()
+    project.app_json(env=env)
     project.declare(env={"OWN": "manifest"}, databases=["data"], generated_secrets=["SALT"])
     assert "app.json requires a value for NEEDED." in await project.push(unset=["UNSET"])
     expected = {"PLAIN": "a", "NUMBER": "1.5", "FLAG": "flag", "OWN": "manifest", "KEY": KEY}
@@ -249,6 +256,49 @@ async def test_app_json_fills_the_variables_of_a_new_app(project):
     project.app_json(env={"PLAIN": "b", "LATER": "b"})
     await project.push()
     assert await project.variables() == expected
+    assert [x.path for x in (await project.plans())[0].retained] == ["env.FLAG"]
+
+
+async def test_a_default_of_app_json_yields_to_the_manifest_and_to_a_framework(project):
+    project.app_json(env={"MODE": "a", "DB_URL": "own", "JDBC_DATABASE_URL": "example"})
+    project.write({"lib/driver.jar": ""})
+    project.declare(databases=["data"])
+    await project.push("staging")
+    project.declare(databases=["data"], env={"MODE": "b"})
+    await project.push("staging")
+    expected = {"MODE": "b", "DB_URL": "own", "JDBC_DATABASE_URL": "staging-data/JDBC_DATABASE_URL"}
+    assert expected.items() <= (await project.variables("staging")).items()
+
+
+async def test_a_failed_first_push_can_be_corrected(project):
+    project.declare(databases=["data"], generated_secrets=["KEY"])
+    (project.project.directory / "app.json").write_bytes(b'{"env": {"A": "\xe9"}}')
+    project.project.task_result.return_value = Task(failed=True)
+    await project.failure()
+    project.project.task_result.return_value = Task()
+    project.declare(databases=["other"], generated_secrets=[{"name": "KEY", "bytes": 16}])
+    output = await project.push()
+    assert "diegod secret set generated_live KEY=-" in output
+    assert "app.json:1" in output
+    assert await project.variables() == {"DATABASE_URL": "other/url", "KEY": KEY}
+
+
+@pytest.mark.parametrize("steps", [("external", "own"), ("own", "external"), ("own", "other")])
+async def test_a_rollback_does_not_split_the_databases(project, steps):
+    for step in steps:
+        if step == "own":
+            references = {"PGHOST": "DATABASE_URL.host", "ALT": "DATABASE_URL.url"}
+            project.declare(databases=["data"], references=references)
+        elif step == "external":
+            project.declare(env=dict.fromkeys(("DATABASE_URL", "PGHOST", "ALT"), "elsewhere"))
+        await (
+            project.ann.bind("two", "live", variable="ALT", replace=True)
+            if step == "other"
+            else project.push()
+        )
+    before = await project.variables()
+    await changes.roll_back(project.ann, project.api, "live", 1)
+    assert await project.variables() == before
 
 
 async def test_the_lines_for_add_ons_work(project):

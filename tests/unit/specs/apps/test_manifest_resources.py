@@ -121,5 +121,6 @@ def test_app_json_retains_values_as_they_are_written():
 def test_an_example_of_a_password_is_not_used():
     example = {"description": "Change it", "value": "admin"}
     env = {"ADMIN_PASSWORD": example, "MASTER_KEY": example, "ADMIN_USER": example}
-    found = read_app_json(json.dumps({"env": env}))
-    assert (found.variables, found.generated) == ({"ADMIN_USER": "admin"}, [*env][:2])
+    found = read_app_json(json.dumps({"env": env | {"NO_PASSWORD": example | {"value": False}}}))
+    assert found.variables == {"ADMIN_USER": "admin", "NO_PASSWORD": "false"}
+    assert found.generated == ["ADMIN_PASSWORD", "MASTER_KEY"]
