@@ -10,12 +10,14 @@ from diegod.models.hints.invisible_characters import in_one_line
 
 _FLAGS = "Pass its variables and sizes as flags, and list its processes in a Procfile"
 _NO_LANGUAGE = "The build does not use that language. If the app needs it, add a Dockerfile"
+_NO_NODE = "No step of the build uses it. If the app needs Node.js, run that in `build.command`"
 _ONE_BUILDER = "One builder runs, with Node.js for assets. For more, add a Dockerfile"
 #: The advice for each file that the builder has not read. A name that ends in / is a directory.
 _ADVICE = {
     **dict.fromkeys(("heroku.yml", "railpack.json", "nixpacks.toml"), _FLAGS),
     **dict.fromkeys((".buildpacks", "multi-buildpack.yml", "project.toml"), _ONE_BUILDER),
-    **dict.fromkeys((".python-version", "runtime.txt", ".nvmrc", ".node-version"), _NO_LANGUAGE),
+    **dict.fromkeys((".python-version", "runtime.txt"), _NO_LANGUAGE),
+    **dict.fromkeys((".nvmrc", ".node-version"), _NO_NODE),
     **dict.fromkeys((".bun-version", ".go-version", ".ruby-version", ".php-version"), _NO_LANGUAGE),
     **dict.fromkeys((".java-version", ".sdkmanrc", "system.properties"), _NO_LANGUAGE),
     **dict.fromkeys(("rust-toolchain", "rust-toolchain.toml", ".deno-version"), _NO_LANGUAGE),

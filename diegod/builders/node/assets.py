@@ -86,7 +86,7 @@ def _front_end(source: Source, command: str) -> Project:
     if not directory:
         return read_project(source)
     files = DirectorySource(source, f"{directory}/")
-    return replace(read_project(files, command), root=f"./{directory}")
+    return replace(read_project(files, command, source), root=f"./{directory}")
 
 
 def _named_project(source: Source, command: str) -> str:

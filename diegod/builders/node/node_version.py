@@ -6,7 +6,7 @@ from diegod.builders.version_ranges import LATEST, Interval, Version, matches, p
 from diegod.contracts.builder import BuildError, Source
 
 DEFAULT_MAJOR = 24
-_VERSION_FILES = (".node-version", ".nvmrc")
+VERSION_FILES = (".node-version", ".nvmrc")
 _LTS_NAMES = (
     *("argon", "boron", "carbon", "dubnium", "erbium", "fermium", "gallium", "hydrogen", "iron"),
     *("jod", "krypton", "lithium"),
@@ -21,7 +21,7 @@ def choose_node_tag(source: Source, package: Package) -> tuple[str, list[str]]:
     """Return the tag, and notes for the user."""
     required = _intervals(package.engines.get("node", "*"), "package.json: engines.node")
     notes: list[str] = []
-    pins = [*version_pins(source, "node", *_VERSION_FILES), *package.pins.get("node", ())]
+    pins = [*version_pins(source, "node", *VERSION_FILES), *package.pins.get("node", ())]
     if pin := first_pin(pins, notes):
         try:
             pinned = _intervals(pin.text, pin.origin)

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 
 from diegod.builders.app_source import app_source, procfile_commands
 from diegod.builders.commands import expanded_commands, program_name
-from diegod.builders.node.node_version import choose_node_tag
+from diegod.builders.node.node_version import VERSION_FILES, choose_node_tag
 from diegod.builders.node.package_json import Package, read_package
 from diegod.builders.node.package_managers import (
     PackageManager,
@@ -13,6 +13,7 @@ from diegod.builders.node.package_managers import (
     selected_version,
 )
 from diegod.builders.shell_scripts import SHARED_SCRIPTS, read_script, shell_assignments
+from diegod.builders.version_files import version_pins
 from diegod.builders.workspace import WORKSPACE_DIRECTORY, needed_members
 from diegod.builders.workspace_files import check_members
 from diegod.contracts.builder import APP_DIRECTORY, BaseImage, Source
@@ -78,14 +79,15 @@ class Project:
         )
 
 
-def read_project(source: Source, command: str = "") -> Project:
-    """`command` builds this project, although that is not the app."""
+def read_project(source: Source, command: str = "", app: Source | None = None) -> Project:
+    """`command` builds this project, although that is not the `app`, but a directory of it."""
     package, workspace = read_package(source), app_source(source).workspace
     workspace = workspace if workspace and workspace.node else None
     root = workspace.files if workspace else source
     shared = read_package(root)
     engines, pins = {**shared.engines, **package.engines}, {**shared.pins, **package.pins}
-    tag, notes = choose_node_tag(source, replace(package, engines=engines, pins=pins))
+    pinning = app if app and not version_pins(source, "node", *VERSION_FILES) else source
+    tag, notes = choose_node_tag(pinning, replace(package, engines=engines, pins=pins))
     manager, manager_notes = choose_package_manager(root, shared)
     command = command or package.build_command or f"npm run {package.build_script}"
     scripts = ("npm run start", "npm run postinstall", command)

@@ -60,6 +60,15 @@ def test_the_front_end_that_the_command_names_selects_node():
     assert not found.notes
 
 
+def test_a_front_end_without_a_version_file_uses_that_of_the_app():
+    files = {"requirements.txt": "", "ui/package.json": "{}", ".nvmrc": "22"}
+    built = plan(files, command="cd ui && npm run build")
+    assert "Node.js 22" in built.summary
+    assert ".nvmrc" not in "".join(built.notes)
+    assert re.search(r"Not applied: \.nvmrc.*`build.command`", notes_of(files))
+    assert "Node.js 20" in plan(files | {"ui/.nvmrc": "20"}, command="cd ui && npm ci").summary
+
+
 def test_the_command_gets_its_package_manager_if_the_top_has_another():
     nested = {"ui/package.json": "{}", "ui/pnpm-lock.yaml": "", "ui/.nvmrc": "22"}
     command = "cd ui && pnpm install && pnpm run build"
