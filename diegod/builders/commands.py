@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Iterator
 from contextlib import suppress
 
-from diegod.builders.app_source import procfile_commands, read_json, table_at
+from diegod.builders.app_source import procfile_commands, read_json, readable_text, table_at
 from diegod.contracts.builder import BuildError, Source
 
 #: The programs of each language. The language is named like its builder, if it has one.
@@ -64,6 +64,21 @@ def expanded_commands(source: Source, *commands: str) -> list[list[str]]:
                 texts = (scripts.pop(name, None) for name in names)
                 pending += (text for text in texts if isinstance(text, str))
     return found
+
+
+def with_shell_scripts(source: Source, command: str) -> str:
+    """Return the command and the code of the shell scripts that it names, also indirectly.
+
+    A script is found by its file name, because a command can change its directory.
+    """
+    unread = sorted(path for path in source.paths() if path.endswith(".sh"))
+    for _ in range(_NESTING_MAX):
+        words = set(re.findall(r"[\w.-]+", command))
+        named = [path for path in unread if path.rpartition("/")[2] in words]
+        unread = [path for path in unread if path not in named]
+        for path in named:
+            command += "\n" + re.sub(r"(?m)^[ \t]*#.*", "", readable_text(source, path))
+    return command
 
 
 def command_languages(source: Source, command: str) -> set[str]:

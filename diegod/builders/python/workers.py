@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from itertools import islice
 
 from diegod.builders.app_source import procfile_commands, readable_text
+from diegod.builders.commands import with_shell_scripts
 from diegod.builders.guesses import guess
 from diegod.builders.python.dependencies import Dependencies
 from diegod.contracts.builder import Source
@@ -24,14 +25,15 @@ _QUEUES = (
     ("celery", r"^(?:from|import) celery\b", "{path}celery -A MODULE worker --concurrency 2"),
 )
 _MODULE = re.compile(r"(?!(.*/)?(test|conftest|docs/|examples?/|migrations/))[\w/-]+\.py", re.ASCII)
-_WORKER = re.compile(r"celery|worker|qcluster|dramatiq|huey|\barq\b")
+_WORKER = re.compile(r"celery|worker(?!s|-|_)|qcluster|dramatiq|huey|\barq\b")
 _READS_MAX = 2000
 
 
 def omitted_worker(source: Source, dependencies: Dependencies, manage: str) -> Iterator[str]:
     """`manage` is the path of Django's manage.py, or ""."""
     commands = procfile_commands(source)
-    if commands.keys() - {"web", "release"} or _WORKER.search(commands.get("web", "")):
+    web = with_shell_scripts(source, commands.get("web", ""))
+    if commands.keys() - {"web", "release"} or _WORKER.search(web):
         return
     for package, use, template in _QUEUES:
         if not dependencies.names(package) or ("{manage}" in template and not manage):

@@ -40,12 +40,18 @@ def test_the_workers_command_is_derived_from_the_source(package, code, command):
     "files",
     [
         {"Procfile": "web: gunicorn app:app\njobs: ./run-jobs"},
+        {"Procfile": "web: bin/run.sh", "bin/run.sh": "./jobs.sh &", "jobs.sh": "celery worker"},
         {"requirements.txt": "flask"},
         {"app.py": FLASK, "tests/jobs.py": "app = Celery()"},
     ],
 )
 def test_a_queue_that_is_unused_or_has_a_process_is_not_reported(files):
     assert "task queue" not in notes_of(CELERY | files)
+
+
+def test_the_workers_of_a_web_server_run_no_queue():
+    script = "# celery runs elsewhere\ngunicorn app:app --workers 2 --worker-class gevent"
+    assert "task queue" in notes_of(CELERY | {"Procfile": "web: ./run.sh", "run.sh": script})
 
 
 def test_the_suggested_line_adds_the_worker_and_retains_the_web_process(tmp_path, monkeypatch):
