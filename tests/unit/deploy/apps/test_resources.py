@@ -32,6 +32,10 @@ async def project(tmp_path):
         yield project
 
 
+def url(app):
+    return f"http://{app}.apps.test"
+
+
 async def unbind(project, name):
     database = await find_database(project.api, name)
     await database_bindings.unbind_app(project.ann, project.api, database, "live")
@@ -41,7 +45,7 @@ async def test_only_new_declarations_create_something(project):
     project.declare(databases=["data", JOBS], generated_secrets=["KEY"], references=PARTS)
     await project.push()
     expected = {"DATABASE_URL": "data/url", "REDIS_URL": "jobs/url", "KEY": KEY}
-    expected |= {"PGHOST": "data/host", "BROKER": "jobs/url", "SITE": "http://live.apps.test"}
+    expected |= {"PGHOST": "data/host", "BROKER": "jobs/url", "SITE": url("live")}
     assert await project.variables() == expected
     assert project.operations == [("create", "data", "postgres"), ("create", "jobs", "valkey")]
 
@@ -104,9 +108,9 @@ async def test_references_follow_the_binding_and_the_address(project):
     project.declare(databases=["data"], references=references, env={"TEXT": "$PGHOST app.url"})
     await project.push()
     await project.ann.move("data", "three")
-    await host_names.add_host_name(project.ann, project.api, "live", "shop.test")
+    await host_names.add_host_name(project.ann, project.api, "live", "shop.example.com")
     expected = {"DATABASE_URL": "three/url", "PGHOST": "three/host", "TEXT": "$PGHOST app.url"}
-    expected |= {"SITE": "http://shop.test", "HOSTS": "shop.test,live.apps.test"}
+    expected |= {"SITE": "http://shop.example.com", "HOSTS": "shop.example.com,live.apps.test"}
     assert await project.variables() == expected
     await changes.roll_back(project.ann, project.api, "live", 1)
     assert await project.variables() == expected
@@ -115,9 +119,9 @@ async def test_references_follow_the_binding_and_the_address(project):
     await project.ann.bind("two", "live", replace=True)
     assert (await project.variables())["PGHOST"] == "two/host"
 
-    await project.project.env("live", PGHOST="elsewhere", SITE="https://cdn.test")
+    await project.project.env("live", PGHOST="elsewhere", SITE="https://cdn.example.com")
     await project.push()
-    assert {"elsewhere", "https://cdn.test"} <= {*(await project.variables()).values()}
+    assert {"elsewhere", "https://cdn.example.com"} <= {*(await project.variables()).values()}
     project.declare(databases=["data"], references={"USER": "DATABASE_URL.username"})
     await project.push()
     assert (await project.variables()).keys() == {"DATABASE_URL", "PGHOST", "SITE", "USER"}
@@ -195,7 +199,7 @@ async def test_a_copy_gets_its_own_and_a_promotion_creates_what_is_new(project):
         "REDIS_URL": "staging-jobs/url",
         "BROKER": "staging-jobs/url",
         "KEY": "generated_staging/KEY",
-        "SITE": "http://staging.apps.test",
+        "SITE": url("staging"),
     }
     assert "This creates or updates the database jobs" in await project.project.promote()
     assert await project.variables() == {
@@ -204,7 +208,7 @@ async def test_a_copy_gets_its_own_and_a_promotion_creates_what_is_new(project):
         "REDIS_URL": "jobs/url",
         "BROKER": "jobs/url",
         "KEY": KEY,
-        "SITE": "http://live.apps.test",
+        "SITE": url("live"),
     }
     project.declare(databases=["data", JOBS], references={"PGHOST": "REDIS_URL.host"})
     await project.push("staging")
