@@ -1,6 +1,7 @@
 """The source as a push presents it to builders, and the ways in which they read its files."""
 
 import json
+import posixpath
 import tomllib
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -35,6 +36,7 @@ class AppSource:
     directory: str = APP_DIRECTORY  # where the source is in the image
     volume_paths: Sequence[str] = ()  # where the app's volumes are mounted
     steps: BuildSteps = field(default_factory=BuildSteps)  # from the manifest's `build`
+    base_image: str = ""  # the app's own
     workspace: Workspace | None = None
     hidden: Collection[str] = ()  # the files that .dockerignore lists, which no site serves
     copied_paths: Sequence[str] = ()  # the destinations of a Dockerfile's COPY and ADD
@@ -70,7 +72,7 @@ class DirectorySource:
         return self._paths
 
     def read_text(self, path: str) -> str | None:
-        return self.files.read_text(self.prefix + path)
+        return self.files.read_text(posixpath.normpath(self.prefix + path))
 
     @cached_property
     def _paths(self) -> Collection[str]:

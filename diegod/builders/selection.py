@@ -20,6 +20,7 @@ from diegod.models.hints.invisible_characters import in_one_line
 from diegod.plugins import Plugins, load_plugins
 
 _DOCKERFILE = re.compile(r"([\w-]+/){0,2}([\w-]+\.)?(Docker|Container)file(\.[\w-]+)?")
+_OWN_DOCKERFILE = re.compile(r"\.?(docker|deploy|deployment|container)/Dockerfile")
 _COMPOSE_FILE = re.compile(r"(docker-)?compose(?P<variant>[.-][\w.-]+)?\.ya?ml")
 
 
@@ -98,6 +99,9 @@ def _other_matches(
                 f"The builder {name} also matches ({detection.reason}), but does not run. "
                 f"To use it instead, specify --builder {name}."
             )
+    nested = (path for path in source.paths() if _OWN_DOCKERFILE.fullmatch(path))
+    if found and "Dockerfile" not in source.paths() and (path := min(nested, default="")):
+        yield f"{path} is not used. To build it instead, set `build.dockerfile` in manifest.yml."
     other = unsupported_project(source) if found else None
     if other and other.priority == priorities.UNSUPPORTED:
         yield f"Not built: {other.evidence}. It needs a Dockerfile."

@@ -8,8 +8,16 @@ from collections.abc import Iterator, Mapping
 from typing import ClassVar
 
 from diegod.builders import priorities
-from diegod.builders.app_source import app_source, read_toml, readable_text, table_at
-from diegod.builders.commands import process_languages
+from diegod.builders.app_source import (
+    DirectorySource,
+    app_source,
+    first_path,
+    procfile_commands,
+    read_toml,
+    readable_text,
+    table_at,
+)
+from diegod.builders.commands import process_languages, with_shell_scripts
 from diegod.builders.node.assets import with_assets
 from diegod.builders.python import django_settings
 from diegod.builders.python.dependencies import (
@@ -21,9 +29,10 @@ from diegod.builders.python.dependencies import (
     workspace_dependencies,
 )
 from diegod.builders.python.extras import apply_extras, omitted_extras
+from diegod.builders.python.locked_wheels import missing_wheels
 from diegod.builders.python.pyproject import Pyproject
 from diegod.builders.python.start_command import manage_file, start_command
-from diegod.builders.python.versions import python_version
+from diegod.builders.python.versions import VERSION_FILES, python_version
 from diegod.builders.python.workers import omitted_worker
 from diegod.builders.shell_scripts import plan_script, read_script
 from diegod.builders.version_files import tool_version
@@ -50,11 +59,7 @@ class PythonBuilder:
     }
 
     def detect(self, source: Source) -> Detection | None:
-        listed = next((path for path in _DEPENDENCY_FILES if path in source.paths()), "")
-        if not listed and re.search(
-            r"(?m)^\[(project|tool\.poetry)\b", readable_text(source, "pyproject.toml")
-        ):
-            listed = "pyproject.toml"
+        listed = _dependency_file(source)
         if start := start_command(source):
             priority = priorities.SERVER if start.server else priorities.PROGRAM
             return Detection(listed or start.origin, priority)
@@ -63,15 +68,19 @@ class PythonBuilder:
         return Detection(listed, priorities.LANGUAGE_FILE) if listed else None
 
     def plan(self, source: Source) -> BuildPlan:
-        project = Pyproject(source)
         notes: list[str] = []
         workspace = app_source(source).workspace
         workspace = workspace if workspace and workspace.python else None
-        version, manage = python_version(source, project, notes), manage_file(source)
+        manage = manage_file(source)
+        directory = "" if workspace else _project_directory(source, manage)
+        files = DirectorySource(source, directory) if directory else source
+        project = Pyproject(source, directory)
+        has_pin = first_path(files, *VERSION_FILES)
+        version = python_version(files if has_pin else source, project, notes)
         dependencies = (
             workspace_dependencies(workspace.files)
             if workspace
-            else find_dependencies(source, project)
+            else find_dependencies(files, project)
         )
         if not (extras := app_source(source).steps.extras):
             notes += omitted_extras(project, dependencies)
@@ -79,7 +88,9 @@ class PythonBuilder:
         procfile, start = readable_text(source, "Procfile"), start_command(source)
         server = _server(procfile, start.server if start else "")
         settings = django_settings.settings_text(source) if manage else ""
-        notes += _dependency_notes(source, dependencies, server)
+        collects = django_settings.collects_static_files(settings)
+        notes += _dependency_notes(files, dependencies, server)
+        notes += missing_wheels(dependencies, version)
         if manage:
             has_release = _has_release_command(source, procfile)
             notes += django_settings.django_advice(settings, manage, has_release)
@@ -89,26 +100,52 @@ class PythonBuilder:
             source.read_text(hook)  # the script runs it
         script = read_script("python/install.sh")
         parameters = {
-            **_install_parameters(source, workspace, dependencies, [script, *options]),
+            **_install_parameters(files, workspace, dependencies, [script, directory, *options]),
+            "project_directory": f"./{directory}",
             "extras": " ".join(options),
             "version": version.number,
             "version_origin": version.origin,
             "server": server,
-            "collects_static": manage if django_settings.collects_static_files(settings) else "",
+            "collects_static": manage if collects else "",
+            "static_directory": _web_directory(source, start.command if start else "", manage),
             "compresses": "yes" if django_settings.compresses_offline(settings) else "",
             "copied_packages_py": read_script("python/copied_packages.py"),
-            "run_sh": _pipenv_scripts(source) + read_script("python/run.sh"),
+            "run_sh": _pipenv_scripts(files) + read_script("python/run.sh"),
         }
         tool = {"poetry": "Poetry", "pipenv": "Pipenv"}.get(dependencies.tool, dependencies.tool)
         plan = BuildPlan(
-            summary=f"Python {version.number} with {tool}",
+            summary=f"Python {version.number} with {tool}" + f" in {directory}" * bool(directory),
             build_image=BaseImage("python", version.number),
             script=plan_script("python/install.sh", **parameters),
             environment=_ENVIRONMENT,
             processes={"web": start.command} if start else {},
             notes=notes,
         )
-        return with_assets(source, plan)
+        needs_packages = collects and django_settings.collects_node_modules(settings)
+        return with_assets(source, plan, for_build=needs_packages)
+
+
+def _dependency_file(source: Source) -> str:
+    is_project = re.search(
+        r"(?m)^\[(project|tool\.poetry)\b", readable_text(source, "pyproject.toml")
+    )
+    return first_path(source, *_DEPENDENCY_FILES) or ("pyproject.toml" if is_project else "")
+
+
+def _project_directory(source: Source, manage: str) -> str:
+    """Return the directory of manage.py, with a slash, if only it lists dependencies, or ""."""
+    directory = manage.removesuffix("manage.py")
+    is_nested = not _dependency_file(source) and _dependency_file(
+        DirectorySource(source, directory)
+    )
+    return directory if is_nested else ""
+
+
+def _web_directory(source: Source, detected: str, manage: str) -> str:
+    """Return the directory from which the web process resolves the settings' relative paths."""
+    web, directory = procfile_commands(source).get("web", detected), posixpath.dirname(manage)
+    changes = re.search(rf"(\bcd|--chdir)[ =]+(\./|/app/)?{re.escape(directory)}/?(?![\w./-])", web)
+    return directory if directory and changes else "."
 
 
 def _pipenv_scripts(source: Source) -> str:
@@ -132,7 +169,8 @@ def _server(procfile: str, detected: str) -> str:
 
 
 def _has_release_command(source: Source, procfile: str) -> bool:
-    return "migrate" in procfile + readable_text(source, "manifest.yml") or "release:" in procfile
+    commands = with_shell_scripts(source, procfile) + readable_text(source, "manifest.yml")
+    return "migrate" in commands or "release:" in procfile
 
 
 def _install_parameters(

@@ -162,7 +162,7 @@ def _requirements(source: Source) -> Dependencies:
                 _add_local(found, line)
                 continue
             other = posixpath.normpath(posixpath.join(posixpath.dirname(path), include[1]))
-            if other not in source.paths():
+            if source.read_text(other) is None:
                 raise BuildError(
                     f"{path}:{number}: the included file {other!r} does not exist, or is ignored"
                 )
@@ -210,6 +210,7 @@ def editable_layout(source: Source, dependencies: Dependencies) -> list[str] | N
         backend = project.get("build-system.build-backend", "setuptools")
         if (
             not backend.startswith(_PLAIN_BACKENDS)
+            or directory.startswith("../")  # its files are not listed
             or first_path(source, *(directory + name for name in _BUILD_FILES))
             or any(map(project.has, _BUILD_STEPS))
         ):

@@ -29,6 +29,11 @@ def collects_static_files(settings: str) -> bool:
     return "STATIC_ROOT" in settings and "staticfiles" in settings
 
 
+def collects_node_modules(settings: str) -> bool:
+    """Whether static files come from npm's packages, by their path or through django-npm."""
+    return "node_modules" in settings or "NpmFinder" in settings
+
+
 def compresses_offline(settings: str) -> bool:
     """Whether django-compressor is in offline mode.
 

@@ -134,6 +134,8 @@ print(os.path.dirname(os.path.realpath(os.__file__)))')
 
 install() {
     echo "-----> Installing dependencies${origin:+ from $origin}"
+    app_directory=$PWD
+    cd "$project_directory" || exit
     "$python" -m venv --without-pip "$venv" || fail $? "the base image's Python has no venv module"
     # The tools cache the wheel of a local source archive by its name, whatever the compiler's flags.
     reset_if_changed "$({ echo "$archives" | describe_paths; compiler_variables; } | digest)" "$downloads"
@@ -142,6 +144,7 @@ install() {
     # A build that reuses the installation would lack the lock file that the tool has generated.
     [ "$tool:$origin" != poetry:pyproject.toml ] || rm -f poetry.lock
     [ "$tool" != uv ] || [ -e /diegod/source/uv.lock ] || rm -f "$DIEGOD_TOP/uv.lock"
+    cd "$app_directory" || exit
     if [ -n "$server" ] && [ ! -x "$venv/bin/$server" ]; then
         echo "-----> Installing $server"
         pip_into "$venv" --no-compile "$server" ||
@@ -173,7 +176,7 @@ esac
 run_hook bin/pre_compile
 mkdir -p "$cache" /opt "$DIEGOD_IMAGE_ROOT/opt"
 [ ! -e "$venv" ] || fail 1 "the base image already has $venv, which the build creates. Use another image"
-inputs_key=$(describe_inputs | digest)
+inputs_key=$(cd "$project_directory" && describe_inputs | digest)
 archive=$(archive_name)
 if [ -n "$plan_key" ] && [ -f "$archive" ]; then
     echo "-----> Reusing dependencies${origin:+: $origin is unchanged}"
@@ -205,12 +208,13 @@ fi
 export VIRTUAL_ENV="$venv" PATH="$venv/bin:$PATH" PIP_PYTHON="$venv/bin/python"
 if [ -n "$collects_static" ] && [ "${DISABLE_COLLECTSTATIC:-0}" = 0 ]; then
     # shellcheck disable=SC2016  # the inner shell expands it
-    build_assets sh -c 'echo "-----> Running python $0 collectstatic"; python "$0" collectstatic --noinput' "$collects_static" ||
+    build_assets sh -c 'echo "-----> Running python $0 collectstatic"; cd "$1" && python "${0#"$1/"}" collectstatic --noinput' \
+        "$collects_static" "$static_directory" ||
         fail $? "the assets cannot be built. If collectstatic failed, skip it with --build-env DISABLE_COLLECTSTATIC=1"
     if [ -n "$compresses" ] && ! grep -qsw compress bin/post_compile; then
         step "Running python $collects_static compress"
         # The setting can be in a file that the app does not use, so the build continues.
-        python "$collects_static" compress --force ||
+        (cd "$static_directory" && python "${collects_static#"$static_directory/"}" compress --force) ||
             echo "warning: compress failed. With COMPRESS_OFFLINE, pages that have a compress tag fail too. To run it with other options, add it to bin/post_compile"
     fi
 else

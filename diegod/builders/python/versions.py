@@ -12,9 +12,11 @@ from diegod.builders.version_files import VersionPin, first_pin, version_pins
 from diegod.contracts.builder import BuildError, Source
 from diegod.models.hints.invisible_characters import in_one_line
 
+VERSION_FILES = (".python-version", "runtime.txt")
 #: The versions that a range can select, in order of preference. The first is the default.
 _PREFERRED = ("3.13", "3.14", "3.12", "3.11", "3.10", "3.9", "3.8", "3.15")
 _PIN = re.compile(r"(?:c?python[-@]?)?(3\.[0-9]{1,2}(?:\.[0-9]{1,3})?)(?:\.x)?")
+_IMAGE = re.compile(r"python:(3\.[0-9]{1,2})\b")
 _CLAUSE = re.compile(r"(?:[<>=!~^]+\s*)?[^\s,]+")
 
 
@@ -49,6 +51,8 @@ def python_version(source: Source, project: Pyproject, notes: list[str]) -> Pyth
         if not pin.is_shared:
             raise BuildError(problem)
         notes.append(f"Not applied: {problem}.")
+    if tagged := _IMAGE.match(app_source(source).base_image.rpartition("/")[2]):
+        return PythonVersion(tagged[1], "the base image's tag")
     for number in (*_PREFERRED, *patches):
         if _allows(ranges, number):
             return PythonVersion(number, "pyproject.toml" if required else "")
@@ -59,7 +63,7 @@ def python_version(source: Source, project: Pyproject, notes: list[str]) -> Pyth
 
 
 def _pin(source: Source, notes: list[str]) -> VersionPin | None:
-    pins = version_pins(source, "python", ".python-version", "runtime.txt")
+    pins = version_pins(source, "python", *VERSION_FILES)
     if uses_pipenv(source):
         requires = table_at(read_toml(source, "Pipfile"), "requires")
         keys = ("python_full_version", "python_version")

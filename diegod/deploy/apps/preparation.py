@@ -233,6 +233,7 @@ def _app_source(source: SourceTree, config: AppConfig, target: PushTarget) -> Ap
         buildpacks=target.buildpacks,
         name=target.name,
         steps=config.build.steps,
+        base_image=config.build.base_image,
         volume_paths=[each.path for owner in owners for each in owner.volumes],
         hidden={*source.hidden},
     )

@@ -2,11 +2,13 @@
 
 import pytest
 
+from diegod.builders.app_source import AppSource
+from diegod.builders.python.builder import PythonBuilder
 from diegod.builders.python.dependencies import editable_layout, find_dependencies
 from diegod.builders.python.pyproject import Pyproject
 from diegod.contracts.builder import BuildError
 from diegod.testing.memory_source import MemorySource
-from tests.unit.builders.plans import FLASK, Files, plan_build
+from tests.unit.builders.plans import FLASK, Files, notes_of, package_json, plan_build
 
 FASTAPI = "from fastapi import FastAPI\napi: FastAPI = FastAPI()\n"
 MANAGE = {"manage.py": "os.environ.setdefault('DJANGO_SETTINGS_MODULE', 'shop.settings.prod')"}
@@ -104,3 +106,88 @@ def test_django_development_settings_are_reported() -> None:
     assert "release: python manage.py migrate" in notes
     settings = {"shop/settings/dev.py": "DEBUG = True", "shop/settings/prod.py": "DEBUG = False"}
     assert "DEBUG" not in " ".join(plan_build({**MANAGE, **settings}, "python").notes)
+
+
+NESTED = {"api/manage.py": "django", "api/shop/wsgi.py": ""}
+STATIC = "STATIC_ROOT = 'out'; INSTALLED_APPS = ['django.contrib.staticfiles']"
+
+
+def test_the_dependencies_next_to_manage_py_apply_if_the_top_has_none() -> None:
+    files = {**NESTED, "api/pyproject.toml": "[project]", "api/uv.lock": ""}
+    plan = plan_build({**files, "api/.python-version": "3.12", "pyproject.toml": "[tool.ruff]"})
+    assert plan.summary == "Python 3.12 with uv in api/"
+    assert "project_directory=./api/\n" in plan.script
+    assert "no requirements.txt" not in "".join(plan.notes)
+    assert plan_build({**files, ".python-version": "3.11"}).summary.startswith("Python 3.11")
+    assert plan_build({**files, "requirements.txt": ""}).summary == "Python 3.13 with pip"
+
+
+@pytest.mark.parametrize(
+    ("procfile", "directory"),
+    [
+        ("", "api"),
+        ("web: cd ./api && gunicorn shop.wsgi", "api"),
+        ("web: gunicorn --pythonpath api shop.wsgi", "."),
+        ("web: gunicorn --chdir api/shop wsgi", "."),
+    ],
+)
+def test_static_files_are_collected_where_the_web_process_runs(procfile, directory) -> None:
+    plan = plan_build({**NESTED, "api/shop/settings.py": STATIC, "Procfile": procfile})
+    assert f"static_directory={directory}\n" in plan.script
+
+
+@pytest.mark.parametrize("source", ["BASE_DIR / 'node_modules'", "'npm.finders.NpmFinder'", ""])
+def test_npm_packages_are_installed_if_django_collects_them(source: str) -> None:
+    files = {**NESTED, **package_json(), "api/shop/settings.py": f"{STATIC}; X = [{source}]"}
+    assert ("Node.js" in plan_build(files).summary) == bool(source)
+
+
+def test_a_script_of_the_web_process_can_run_the_migrations() -> None:
+    files = {**NESTED, "Procfile": "web: cd api && ./start.sh"}
+    assert "Migrations" in notes_of(files | {"api/start.sh": "gunicorn shop.wsgi"})
+    assert "Migrations" not in notes_of(files | {"api/start.sh": "./manage.py migrate"})
+
+
+OLD_WHEEL = '{file = "Py_Old-1.0-cp39-cp39-manylinux1_x86_64.whl"}\n'
+
+
+@pytest.mark.parametrize(
+    ("lock", "is_reported"),
+    [
+        (OLD_WHEEL, True),
+        (OLD_WHEEL.replace('file = "', 'url = "https://example.com/a/'), True),
+        (OLD_WHEEL + OLD_WHEEL.replace("39", "313"), False),
+        (OLD_WHEEL + '{file = "py_old-1.0-py3-none-any.whl"}', False),
+        (OLD_WHEEL + '{file = "py_old-1.0-py2.py3-none-any.whl"}', False),
+        (OLD_WHEEL.replace("cp39-many", "abi3-many"), False),
+        (OLD_WHEEL + r'py-old = {version = "*", markers = "python_version < \"3.10\""}', False),
+        (OLD_WHEEL + """  { name = "py-old", marker = "python_full_version < '3.10'" }""", False),
+    ],
+)
+def test_a_lock_file_with_wheels_for_an_older_python_is_reported(lock, is_reported) -> None:
+    files = {**requiring(">=3.8"), "poetry.lock": lock}
+    assert ("of py-old, so" in notes_of(files)) == is_reported
+    assert ("base-image: python:3.9" in notes_of(files)) == is_reported
+    assert "wheels" not in notes_of(files | {".python-version": "3.13"})
+
+
+@pytest.mark.parametrize(
+    ("image", "version"), [("example.com/python:3.9-slim", "3.9"), ("python:{version}", "3.13")]
+)
+def test_the_tag_of_the_base_image_selects_the_version(image: str, version: str) -> None:
+    files = MemorySource({**requiring(">=3.8"), "poetry.lock": OLD_WHEEL})
+    plan = PythonBuilder().plan(AppSource(files, base_image=image))
+    assert plan.summary == f"Python {version} with Poetry"
+    assert ("wheels" in "".join(plan.notes)) == (version == "3.13")
+
+
+def test_nested_requirements_can_include_a_file_of_another_directory() -> None:
+    files = {**NESTED, "api/requirements.txt": "-r ../pins/base.txt", "pins/base.txt": "gunicorn"}
+    assert "../pins/base.txt" in plan_build(files).script
+    assert "needs gunicorn" not in notes_of(files)
+
+
+def test_a_dockerfile_in_a_usual_directory_is_reported() -> None:
+    files = {"app.py": FLASK, "docker/Dockerfile": "FROM python"}
+    assert "docker/Dockerfile is not used" in notes_of(files)
+    assert "Dockerfile" not in notes_of(files, "python")
