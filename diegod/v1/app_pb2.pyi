@@ -640,21 +640,25 @@ class VariableReference(_message.Message):
     VARIABLE_FIELD_NUMBER: _builtins.int
     SOURCE_FIELD_NUMBER: _builtins.int
     PART_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
     variable: _builtins.str
     source: _builtins.str
     """The variable with the binding's URL, or "app" """
     part: _builtins.str
     """Such as "host" or "url" """
+    path: _builtins.str
+    """For the app's URL: the text after it, such as "/api" """
     def __init__(
         self,
         *,
         variable: _builtins.str = ...,
         source: _builtins.str = ...,
         part: _builtins.str = ...,
+        path: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["part", b"part", "source", b"source", "variable", b"variable"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["part", b"part", "path", b"path", "source", b"source", "variable", b"variable"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -62,6 +62,13 @@ def test_two_apps_with_three_databases_need_one_push_each(cluster, databases):
     assert (status, "shop-jobs: database, create" in out) == (10, True)
     assert databases.run("ls", "-o", "name").out == ""
     cluster.push("shop")
+    with cluster.dev.terminal.start("push", str(cluster.sources / "blog")) as killed:
+        try:
+            assert any(
+                b"Building an image" in each or b"Starting" in each for each in killed.stderr
+            )
+        finally:
+            killed.kill()
     assert "WORDPRESS" not in cluster.push("blog")
     shop, blog = (cluster.request(each, "/?visit=1").json for each in ("shop", "blog"))
     url = f"http://shop.localhost:{cluster.http_port}"

@@ -132,7 +132,9 @@ SCHEMA: Schema = {
         ),
         "generated-secret": _mapping(_SECRET, "name", type=["object", "string"]),
         "options": _mapping(_OPTIONS),
-        "reference": _scalar(rf".+\.({'|'.join(dict.fromkeys((*BINDING_PARTS, *ADDRESS_PARTS)))})"),
+        "reference": _scalar(
+            rf".+\.({'|'.join(dict.fromkeys((*BINDING_PARTS, *ADDRESS_PARTS)))})(/.*)?"
+        ),
         "route": _mapping(_ROUTE, "route", type=["object", "string"]),
         "schedule": _mapping(
             _SCHEDULE | {"time-zone": _ref("text"), "timeout": _ref("duration")}, *_SCHEDULE

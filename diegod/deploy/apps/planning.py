@@ -20,6 +20,7 @@ from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.caller import Caller
 from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.models.databases.names import DEFAULT_ENGINE_NAME
+from diegod.models.definitions.container_data import is_automatic_name
 from diegod.models.definitions.image_reference import from_flag
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
@@ -132,6 +133,8 @@ def _declared_config(inputs: PushInputs, prepared: PreparedPush) -> AppConfig:
     flags.environment_variables.update(
         {k: v for k, v in pushed.environment_variables.items() if k in defaults}
     )
+    owner = (caller_domain(inputs.client), target.name)
+    flags.volumes.extend(x for x in pushed.volumes if is_automatic_name(*owner, x.volume))
     added = plan_resources(replace(target, has_source=False), None, flags, (), inputs.bindings, {})
     config = merge_config(
         detected=commands_of(pushed), manifest=target.manifest, flags=added.flags

@@ -40,7 +40,9 @@ def exported_resources(environment: AppConfig, config: AppConfig, app: str) -> d
             options = {"encoding": encoding, "bytes": secret.bytes}
             keys["generated-secrets"].append(_entry(variable, options))
     remove_provided(environment, config, app)
-    return keys | {"references": {x.variable: f"{x.source}.{x.part}" for x in config.references}}
+    return keys | {
+        "references": {x.variable: f"{x.source}.{x.part}{x.path}" for x in config.references}
+    }
 
 
 def remove_provided(owner: AppConfig | LrpDefinition, config: AppConfig, app: str) -> None:

@@ -19,6 +19,7 @@ from diegod.v1.app_pb2 import AppConfig, AppDatabase, GeneratedSecret, VariableR
 
 BINDING_PARTS = ("url", "host", "port", "username", "password", "database")
 ADDRESS_PARTS = ("url", "host", "hosts")
+_OWN_URL = f"{OWN_ADDRESS}.url"
 ENCODINGS = {name.lower(): number for name, number in GeneratedSecret.Encoding.items()}
 
 
@@ -98,7 +99,10 @@ def _references(part: ComposePart) -> list[VariableReference]:
     for variable, value in members.items():
         label = rules.shortened(variable)
         require_valid(variable_problems(label, variable), value)
-        source, _, name = values.text(value).rpartition(".")
+        text = values.text(value)
+        path = text.removeprefix(_OWN_URL) if text.startswith(f"{_OWN_URL}/") else ""
+        require_valid(rules.url_path(label, path), value)
+        source, _, name = text.removesuffix(path).rpartition(".")
         parts = ADDRESS_PARTS if source == OWN_ADDRESS else BINDING_PARTS
         # The message omits the text, which may be a value that was written here by mistake.
         if name not in parts or any(variable_problems("", source)):
@@ -109,5 +113,5 @@ def _references(part: ComposePart) -> list[VariableReference]:
             raise ComposeError(why, value.place)
         if source in members:
             raise ComposeError(f"{label}: {source} is itself a reference", value.place)
-        references.append(VariableReference(variable=variable, source=source, part=name))
+        references.append(VariableReference(variable=variable, source=source, part=name, path=path))
     return references

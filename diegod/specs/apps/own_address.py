@@ -32,7 +32,7 @@ def resolve_address(
     for each in (x for x in config.references if x.source == OWN_ADDRESS):
         if routes:
             config.environment_variables[each.variable] = {
-                "url": url_of(routes[0]),
+                "url": url_of(routes[0]) + each.path,
                 "host": hosts[0],
                 "hosts": ",".join(dict.fromkeys(filter(None, hosts))),
             }.get(each.part, "")

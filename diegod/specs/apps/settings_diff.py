@@ -135,7 +135,8 @@ def _variable(release: Release, scope: AppConfig | BuildConfig, name: str) -> _S
     references = release.config.references if isinstance(scope, AppConfig) else ()
     if reference := next((each for each in references if each.variable == name), None):
         other = "" if database else secret.name
-        return _Setting(f"{reference.source}.{reference.part}", (value, other))
+        path = _masked(release, reference.path)
+        return _Setting(f"{reference.source}.{reference.part}{path}", (value, other))
     if database and is_url(secret):
         read_only = "read-only" * binding_of(secret.name).is_read_only
         words = (f"database {database}", scheme_of(secret.key), read_only)

@@ -1,10 +1,12 @@
 """A plan shows what the push then does, and no secret's value."""
 
 from copy import deepcopy
+from unittest.mock import patch
 
 import pytest
 
-from diegod.deploy.apps import changes
+from diegod.client.images import ClusterImages
+from diegod.deploy.apps import changes, pushing
 from diegod.deploy.apps.running_app import read_running_app
 from diegod.deploy.documents.plan_texts import plan_lines
 from diegod.models.deploy_errors import DeployError
@@ -127,6 +129,17 @@ async def test_what_a_push_undoes_is_a_change(project):
     [plan] = await project.plans()
     assert texts(plan.changes).keys() == {"source", "env.DEBUG", "processes.web.action.run.args"}
     assert "hush" not in printed([plan])
+
+
+async def test_an_automatic_volume_is_no_manual_change(project):
+    project.write({"Dockerfile": "FROM scratch\nVOLUME /data\n"})
+    with (
+        patch.object(pushing, "_provide_builder"),
+        patch.object(ClusterImages, "volumes", return_value=[]),
+    ):
+        assert "/data gets a volume" in await project.push()
+    [plan] = await project.plans()
+    assert (plan.changes, plan.retained) == ((), ())
 
 
 async def test_a_variable_of_the_build_needs_a_push(project):

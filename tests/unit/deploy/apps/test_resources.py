@@ -104,13 +104,13 @@ async def test_a_flag_can_name_a_declared_database(project):
 
 
 async def test_references_follow_the_binding_and_the_address(project):
-    references = {"PGHOST": "DATABASE_URL.host", "SITE": "app.url", "HOSTS": "app.hosts"}
+    references = {"PGHOST": "DATABASE_URL.host", "SITE": "app.url/a.b", "HOSTS": "app.hosts"}
     project.declare(databases=["data"], references=references, env={"TEXT": "$PGHOST app.url"})
     await project.push()
     await project.ann.move("data", "three")
     await host_names.add_host_name(project.ann, project.api, "live", "shop.example.com")
     expected = {"DATABASE_URL": "three/url", "PGHOST": "three/host", "TEXT": "$PGHOST app.url"}
-    expected |= {"SITE": "http://shop.example.com", "HOSTS": "shop.example.com,live.apps.test"}
+    expected |= {"SITE": "http://shop.example.com/a.b", "HOSTS": "shop.example.com,live.apps.test"}
     assert await project.variables() == expected
     await changes.roll_back(project.ann, project.api, "live", 1)
     assert await project.variables() == expected
