@@ -52,7 +52,9 @@ def plan_push(
         notes.insert(0, f"This assumes that the app {target.original} exists. {why}.")
     # The engines are unknown here. The builder's notes assume that one database is PostgreSQL.
     declared = {each.name for each in (target.manifest or AppConfig()).databases}
-    others = [each for each in bindings if each.database not in declared]
+    others = [
+        each for each in bindings if not (each.database in declared or (declared and each.place))
+    ]
     primary = [x for x in others if x.variable in ("", DEFAULT_ENGINE.variable)]
     assumed = [replace(each, engine=DEFAULT_ENGINE, scheme="") for each in primary[:1]]
     if any(has_variable(x, DEFAULT_ENGINE.variable) for x in (flags, target.manifest or flags)):

@@ -8,9 +8,10 @@ from diegod.models.hints.printable import one_line
 from diegod.models.limits import DATABASE_NAME_BYTES_MAX
 from diegod.models.network.route_options import same_route
 from diegod.models.network.routes import claims, http_claim
-from diegod.specs.apps.bindings import app_bindings, retain_bindings
+from diegod.specs.apps.bindings import app_bindings
 from diegod.specs.apps.config import changed_variables, retain_instances, variable_values
 from diegod.specs.apps.retained import retain_settings
+from diegod.specs.apps.rollback_bindings import retain_bindings
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import Routes

@@ -28,10 +28,10 @@ from diegod.specs.apps.bindings import (
     app_bindings,
     apply_requests,
     is_implied,
-    retain_bindings,
 )
 from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.manifest import read_manifest
+from diegod.specs.apps.rollback_bindings import retain_bindings
 from diegod.specs.databases import credentials
 from diegod.v1.app_pb2 import AppConfig
 
@@ -98,6 +98,10 @@ def test_only_an_unbound_app_is_advised_to_bind(files):
     )
     assert plan.databases == ["one", "jobs"]
     assert "--db NAME" not in str(plan.notes)
+    declaring = PushTarget("shop", Path(), AppConfig(databases=[{"name": "own"}]))
+    plan = plan_push(declaring, AppConfig(), (), [BindingRequest("jobs", place="manifest.yml:3")])
+    assert plan.databases == ["jobs", "own"]
+    assert not [each for each in plan.notes if "database" in each or "broker" in each]
 
 
 def test_django_settings_that_ignore_the_binding_are_reported():
