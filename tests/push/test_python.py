@@ -166,7 +166,7 @@ def test_django_deploys_from_a_subdirectory_with_built_and_compressed_assets(
         '<script src="/static/a.js"></script>{% endcompress %}',
     }
     cluster.write("nested", files)
-    cluster.push("nested")
+    cluster.push("nested", "-e", "DISCARD_CONTAINER_DATA=1")  # it has the default SQLite database
     assert cluster.request("nested", "/static/a.js").body == b"var a = 1;\n"
     page = cluster.request("nested", "/missing")
     assert page.status == 404
