@@ -9,9 +9,9 @@ from diegod.client import Client
 from diegod.deploy.apps.locked_app import app_lrps
 from diegod.deploy.apps.preflight import check_definitions
 from diegod.deploy.apps.preparation import PreparedPush
-from diegod.deploy.apps.process_definitions import process_definitions, set_address
+from diegod.deploy.apps.process_definitions import process_definitions
 from diegod.deploy.apps.push_inputs import PushInputs, PushOptions, read_inputs
-from diegod.deploy.apps.pushing import check_web_remains, source_ids
+from diegod.deploy.apps.pushing import UNBUILT, check_web_remains, source_ids
 from diegod.deploy.apps.resources import plan_resources, required_engine
 from diegod.deploy.apps.running_app import running_app
 from diegod.deploy.apps.source_identity import source_digest, source_identity
@@ -96,7 +96,7 @@ async def _pushed(
     release = Release(
         app=inputs.target.name,
         domain=caller_domain(client),
-        image=current.image or "docker://unbuilt",
+        image=current.image or UNBUILT,
         config=config,
         builder=prepared.builder,
     )
@@ -105,10 +105,8 @@ async def _pushed(
     ports = (
         await client.images.exposed_ports(current.image, domain=release.domain) if has_ports else ()
     )
-    arguments = (client, release, previous, present, inputs.options.flags, ports)
-    definitions = await process_definitions(*arguments)
-    if await set_address(client, release, definitions):
-        definitions = await process_definitions(*arguments)
+    flags = inputs.options.flags
+    definitions = await process_definitions(client, release, previous, present, flags, ports)
     record_source(release, prepared.commands, inputs.target.manifest_file)
     running = [each.app_schedule for each in found.schedules] if present else []
     schedules = _schedules(running, previous or AppConfig(), config)

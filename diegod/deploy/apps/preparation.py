@@ -128,19 +128,12 @@ def _from_source(
     procfile = _procfile(directory)
     specified = merge(IMAGE_COMMAND, procfile).config
     is_new_app = current is None or current.state != Release.CURRENT
-    steps, recipe, plan = specified.build.steps, None, None
+    steps, plan = specified.build.steps, None
     builder, reason = _selected_builder(target, specified)
     kept = current.builder if current and not is_new_app and flags.build.builder != AUTO else ""
-    replaced = ""  # why a builder replaces the Dockerfile
-    if builder == DOCKERFILE_BUILDER:
-        source, recipe = scan_context(target, steps)
-    else:
-        source = scan_source(directory, private=target.private_files)
-    is_open = reason == DOCKERFILE and kept != DOCKERFILE_BUILDER
-    if recipe and is_open and (missing := unbuilt_output(recipe, source, specified)):
-        files = scan_source(directory, private=target.private_files)
-        if has_language_builder(_app_source(files, specified, target), kept):
-            source, recipe, builder, replaced = files, None, "", missing
+    is_detected = reason == DOCKERFILE and kept != DOCKERFILE_BUILDER
+    source, recipe, replaced = _scan(target, specified, builder, kept, is_detected=is_detected)
+    builder = "" if replaced else builder
     if recipe is not None:
         procfile = procfile_for_image(
             procfile, recipe, source, specified, None if is_new_app else current
@@ -199,6 +192,20 @@ def _from_source(
         app,
         commands=merge_commands(detected, procfile),
     )
+
+
+def _scan(
+    target: PushTarget, specified: AppConfig, builder: str, kept: str, *, is_detected: bool
+) -> tuple[SourceTree, Recipe | None, str]:
+    """Return the files, the Dockerfile if it is used, and otherwise why a builder replaces it."""
+    if builder != DOCKERFILE_BUILDER:
+        return scan_source(target.directory, private=target.private_files), None, ""
+    context, recipe = scan_context(target, specified.build.steps)
+    if is_detected and (missing := unbuilt_output(recipe, context, specified)):
+        files = scan_source(target.directory, private=target.private_files)
+        if has_language_builder(_app_source(files, specified, target), kept):
+            return files, None, missing
+    return context, recipe, ""
 
 
 def _selected_builder(target: PushTarget, specified: AppConfig) -> tuple[str, str]:

@@ -28,36 +28,31 @@ async def process_definitions(
     flags: AppConfig,
     exposed_ports: Sequence[int] = (),
 ) -> dict[str, LrpDefinition]:
-    """The arguments are those of `lrp_definitions`. Raises DeployError."""
+    """The arguments are those of `lrp_definitions`. Raises DeployError.
+
+    A release that is not recorded yet first gets the variables that refer to its address.
+    """
     if previous is None and present:
         previous = await _failed_attempts(client, release)
+    ingress = await app_ingress(client, release.app, release.domain)
+    convert = partial(
+        lrp_definitions,
+        release,
+        present=present,
+        previous=previous,
+        exposed_ports=exposed_ports,
+        ingress=ingress,
+        flags=flags,
+        memory=await process_memory(client, release),
+    )
     try:
-        return lrp_definitions(
-            release,
-            present=present,
-            previous=previous,
-            exposed_ports=exposed_ports,
-            ingress=await app_ingress(client, release.app, release.domain),
-            flags=flags,
-            memory=await process_memory(client, release),
-        )
+        if not release.number and refers_to_address(release.config):
+            url_of = partial(lasting_url, ingress=await client.ingress.get())
+            web = convert().get(WEB, LrpDefinition())
+            resolve_address(release.config, web, ingress.default_hostname, url_of)
+        return convert()
     except AppConfigError as error:
         raise DeployError(Reason.INVALID_REQUEST, f"nothing was deployed: {error}") from None
-
-
-async def set_address(
-    client: "Client", release: Release, definitions: Mapping[str, LrpDefinition]
-) -> bool:
-    """Set the release's variables that refer to its address. Return whether it has any."""
-    if not refers_to_address(release.config):
-        return False
-    automatic = (await app_ingress(client, release.app, release.domain)).default_hostname
-    url_of = partial(lasting_url, ingress=await client.ingress.get())
-    try:
-        resolve_address(release.config, definitions.get(WEB, LrpDefinition()), automatic, url_of)
-    except AppConfigError as error:
-        raise DeployError(Reason.INVALID_REQUEST, f"nothing was deployed: {error}") from None
-    return True
 
 
 async def _failed_attempts(client: "Client", release: Release) -> AppConfig:

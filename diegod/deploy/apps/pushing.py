@@ -35,7 +35,7 @@ from diegod.specs.apps.release_source import files_mark, record_source
 from diegod.v1.app_pb2 import AppConfig, Release
 
 #: Takes the place of the image while the rest of the release is checked.
-_UNBUILT = "docker://unbuilt"
+UNBUILT = "docker://unbuilt"
 
 
 async def push_app(
@@ -136,7 +136,7 @@ async def _build_and_deploy(
     release = Release(
         app=app.name,
         domain=app.domain,
-        image=_UNBUILT,
+        image=UNBUILT,
         config=prepared.config,
         builder=prepared.builder,
         description=prepared.description,

@@ -10,7 +10,7 @@ from diegod.deploy.apps.added_volumes import check_running_files, retain_running
 from diegod.deploy.apps.database_moments import take_moments
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.preflight import check_definitions
-from diegod.deploy.apps.process_definitions import process_definitions, set_address
+from diegod.deploy.apps.process_definitions import process_definitions
 from diegod.deploy.apps.rollout import roll_out
 from diegod.deploy.apps.sampling import sample_app
 from diegod.deploy.apps.sizing import check_release_task, check_sizes, process_memory
@@ -125,7 +125,7 @@ class Deployment:
         async with app.client.cached_reads(self._reads) as cached:
             # The LRPs can change during the release command.
             present = await replace(app, client=cached).lrps()
-            definitions = await self._definitions(cached, present, is_recorded=True)
+            definitions = await self._definitions(cached, present)
         must_work, is_lasting = release.HasField("rollout_check"), app.switches_database(release)
         await roll_out(app, definitions, present, must_work=must_work, is_lasting=is_lasting)
 
@@ -161,13 +161,12 @@ class Deployment:
         yield process_memory(client, self.release)
 
     async def _definitions(
-        self, client: "Client", present: Mapping[str, DesiredLrp], *, is_recorded: bool = False
+        self, client: "Client", present: Mapping[str, DesiredLrp]
     ) -> list[LrpDefinition]:
         """Return the LRP definitions, starting with `web`."""
-        arguments = (client, self.release, self.previous, present, self.flags, self._exposed_ports)
-        by_type = await process_definitions(*arguments)
-        if not is_recorded and await set_address(client, self.release, by_type):
-            by_type = await process_definitions(*arguments)
+        by_type = await process_definitions(
+            client, self.release, self.previous, present, self.flags, self._exposed_ports
+        )
         return list(by_type.values())
 
 

@@ -18,6 +18,7 @@ from diegod.models.databases.names import DEFAULT_ENGINE_NAME
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.apps.app_json import AppJson, read_app_json
+from diegod.specs.apps.app_json_defaults import add_defaults, suggest_databases
 from diegod.specs.apps.bindings import BindingRequest, remove_binding
 from diegod.specs.apps.config import IMAGE_COMMAND, merge_config, unset_variables
 from diegod.specs.apps.resources import AppResources, ResourcePlanner, enlargement, generated_secret
@@ -83,9 +84,9 @@ def plan_resources(
     planner.add_databases()
     planner.add_secrets(previous.manifest.generated_secrets)
     if is_new:
-        planner.add_app_json(file)
+        add_defaults(planner, file)
     if not target.is_renamed:
-        planner.suggest_databases(file)
+        suggest_databases(planner, file)
     return planner.result
 
 

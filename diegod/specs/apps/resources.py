@@ -1,33 +1,29 @@
-"""Decides what a push creates and sets for its manifest's declarations, and for app.json. Pure.
+"""Decides what a push creates and sets for its manifest's declarations. Pure.
 
 They only fill variables that nothing else sets, so they never replace data or a key.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field
 
 from diegod.models.databases.names import DEFAULT_ENGINE_NAME, short_command
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
-from diegod.specs.apps.app_json import AppJson
 from diegod.specs.apps.bindings import (
     BindingRequest,
     app_bindings,
     bound_database,
+    has_variable,
     is_url,
     variable_problem,
 )
-from diegod.specs.apps.config import referring, secret_target, variable_values
-from diegod.specs.databases.binding_values import SQL_VARIABLE
+from diegod.specs.apps.config import secret_target, variable_values
 from diegod.specs.databases.engine import ManagedEngine
 from diegod.specs.databases.plans import engine_problems
 from diegod.v1.app_pb2 import AppConfig, AppDatabase, GeneratedSecret
 from diegod.v1.database_pb2 import Database, DatabaseDefinition, DatabaseOperation
 from diegod.v1.definition_pb2 import SecretReference
-
-_UNSET = "is not set"
-_OWN_VALUE = "is already set"
 
 
 @dataclass(frozen=True)
@@ -74,18 +70,18 @@ class ResourcePlanner:
             name, last = declared.name, earlier.get(declared.name)
             engine = self.engine_named(declared.engine or DEFAULT_ENGINE_NAME)
             variable = declared.variable or engine.variable
-            origin, before = self._origin(variable), self.previous
-            was_bound = any(secret_target(x) == variable and is_url(x) for x in before.secrets)
-            if variable in self.unset and not was_bound:
+            urls = [secret_target(each) for each in self.previous.secrets if is_url(each)]
+            if variable in self.unset and variable not in urls:
                 last = None  # the user has removed the value that took its place
+            is_free = not self._has_value(variable)
             is_bound = name in app_bindings(self.merged, self.app)
-            if origin == _UNSET and last and (declared == last or not is_bound):
+            if is_free and last and (declared == last or not is_bound):
                 fix = f"To apply its declaration again, push with --unset {variable}"
                 self.result.notes.append(f"{name} is declared, but remains unbound. {fix}")
-            elif declared != last and origin in (_UNSET, name):
+            elif declared != last and (is_free or self._database_in(variable) == name):
                 self._add_database(declared, last or AppDatabase(), engine, variable)
             elif declared != last:
-                self._skip_database(name, variable, origin)
+                self._skip_database(name, variable)
         for each in self.result.bindings:
             _check_parts(each, self.merged)
 
@@ -102,30 +98,30 @@ class ResourcePlanner:
                 self.result.notes.append(f"{declared.name} retains its larger {what}. {fix}")
         change = enlargement(record, changed)
         _check_database(declared, engine, variable, record, change)
-        if self._origin(variable) == _UNSET or change.ByteSize() or not record.has_server:
+        if not self._has_value(variable) or change.ByteSize() or not record.has_server:
             self.result.needs.databases.append(changed)
         if all(_variable(each) != variable for each in self.result.bindings):
             request = BindingRequest(declared.name, variable, engine=engine, scheme=declared.scheme)
             self.result.bindings.append(request)
 
-    def _skip_database(self, name: str, variable: str, origin: str) -> None:
-        if any(each.name == origin for each in self.result.needs.databases):
-            why = f"the manifest's databases {origin} and {name} would both set {variable}"
+    def _skip_database(self, name: str, variable: str) -> None:
+        other = self._database_in(variable)
+        if any(each.name == other for each in self.result.needs.databases):
+            why = f"the manifest's databases {other} and {name} would both set {variable}"
             fix = "Give one of them another variable, such as `as: REPORTS_URL`"
             raise DeployError(Reason.INVALID_REQUEST, f"{why}. {fix}")
-        why = f"comes from database {origin}"
-        if origin == _OWN_VALUE:
-            why = f"{origin}. To use the database instead, push with --unset {variable}"
+        own = f"is already set. To use the database instead, push with --unset {variable}"
+        why = f"comes from database {other}" if other else own
         self.result.notes.append(f"{name} is not used, because {variable} {why}")
 
     def add_secrets(self, last: Sequence[GeneratedSecret]) -> None:
         """`last` are those of the previous attempt, which can have failed."""
         previous, flags = self.previous, self.result.flags
         for each in self.manifest.generated_secrets:
-            name, is_set = each.variable, self._is_set(each.variable)
+            name, is_set = each.variable, self.is_set(each.variable)
             fix = f"To replace it with a generated one, push with --unset {name}"
             if not is_set and (name in self.unset or name not in variable_values(previous)):
-                self._generate(each)
+                self.generate(each)
             elif not is_set:  # this commit removes it from `env` or `secrets`, but data can need it
                 flags.secrets.extend(x for x in previous.secrets if secret_target(x) == name)
                 if name in previous.environment_variables:
@@ -136,55 +132,28 @@ class ResourcePlanner:
                     fix = f"To replace it: diegod secret set {generated_secret(self.app)} {name}=-"
                 self.result.notes.append(f"{name} is not generated, because it has a value. {fix}")
 
-    def add_app_json(self, file: AppJson) -> None:
-        """For a new app."""
-        names = (*file.variables, *file.generated, *file.required)
-        due = {each for each in names if not self._is_set(each)} - {*self.unset}
-        variables = {name: value for name, value in file.variables.items() if name in due}
-        self.result.flags.environment_variables.update(variables)
-        for name in (each for each in file.generated if each in due):
-            self._generate(GeneratedSecret(variable=name))
-        self.result.flags.default_variables.extend(due - {*file.required})
-        self.result.notes.extend(file.notes)
-        for verb, listed in (("sets", file.variables), ("generates", file.generated)):
-            if added := ", ".join(each for each in listed if each in due):
-                self.result.notes.append(f"app.json {verb} {added}")
-        if missing := ", ".join(each for each in file.required if each in due):
-            fix = "Set that in manifest.yml, or with -e or --secret"
-            self.result.notes.append(f"app.json requires a value for {missing}. {fix}")
-        if others := ", ".join(each.name for each in file.add_ons if not each.engine):
-            fix = "Set their variables to those of your own services"
-            self.result.notes.append(f"Not created: the add-ons {others} of app.json. {fix}")
-
-    def suggest_databases(self, file: AppJson) -> None:
-        missing = {x.variable: x for x in file.add_ons if x.engine and not self._is_set(x.variable)}
-        if missing:
-            entries = ", ".join(_entries(self.app, [(x.engine, k) for k, x in missing.items()]))
-            self.result.notes.append(
-                f"Not created: the add-ons {', '.join(x.name for x in missing.values())} of "
-                f"app.json. For them, add this to the app in manifest.yml: databases: [{entries}]"
-            )
-
-    def _generate(self, secret: GeneratedSecret) -> None:
+    def generate(self, secret: GeneratedSecret) -> None:
         self.result.flags.secrets.append(generated_reference(self.app, secret.variable))
         self.result.needs.generated_secrets.append(secret)
 
-    def _origin(self, variable: str) -> str:
-        """Return the database that provides a variable, `_OWN_VALUE` or `_UNSET`."""
+    def _database_in(self, variable: str) -> str:
+        """Return the database whose URL the variable has after this push, or ""."""
         urls = (x for x in self.merged.secrets if secret_target(x) == variable and is_url(x))
         databases = [bound_database(each, self.app) for each in urls]
         databases += (x.database for x in self.result.bindings if _variable(x) == variable)
-        is_set = variable in (*variable_values(self.merged), *referring(self.merged))
-        return next(filter(None, databases), _OWN_VALUE if is_set else _UNSET)
+        return next(filter(None, databases), "")
 
-    def _is_set(self, variable: str) -> bool:
+    def _has_value(self, variable: str) -> bool:
+        return has_variable(self.merged, variable) or bool(self._database_in(variable))
+
+    def is_set(self, variable: str) -> bool:
         """A binding also sets the separate variables of its engine."""
         engines = (
             x.engine for x in self.result.bindings if x.engine and _variable(x) == x.engine.variable
         )
         derived = {name for each in engines for name in each.separate_variables}
         is_added = variable in derived or variable in variable_values(self.result.flags)
-        return is_added or self._origin(variable) != _UNSET
+        return is_added or self._has_value(variable)
 
 
 def _variable(request: BindingRequest) -> str:
@@ -223,12 +192,3 @@ def _check_database(
     problems = map(str, engine_problems(engine, record, change))
     if why := variable_problem(variable, engine) or next(problems, ""):
         raise DeployError(Reason.INVALID_REQUEST, f"{subject}: {why}")
-
-
-def _entries(app: str, databases: Sequence[tuple[str, str]]) -> Iterator[str]:
-    """Yield an entry of `databases` for each engine and variable, in YAML's flow style."""
-    for engine, variable in databases:
-        word = variable.removesuffix("_URL").replace("DATABASE", "db").lower().replace("_", "-")
-        options = [f"engine: {engine}"] * (engine != DEFAULT_ENGINE_NAME)
-        options += [f"as: {variable}"] * (variable not in (SQL_VARIABLE, "REDIS_URL"))
-        yield f"{{name: {app}-{word}, {', '.join(options)}}}" if options else f"{app}-{word}"
