@@ -278,9 +278,12 @@ class CreateDatabaseRequest(_message.Message):
     PLUGIN_FIELD_NUMBER: _builtins.int
     DEFINITION_FIELD_NUMBER: _builtins.int
     REPOSITORY_FIELD_NUMBER: _builtins.int
+    DECLARED_BY_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     cause: _builtins.str
     expected_revision: _builtins.int
+    declared_by: _builtins.str
+    """For a new database: the app whose manifest declares it"""
     @_builtins.property
     def plugin(self) -> Global___DatabaseEngineDescription: ...
     @_builtins.property
@@ -298,10 +301,11 @@ class CreateDatabaseRequest(_message.Message):
         plugin: Global___DatabaseEngineDescription | None = ...,
         definition: Global___DatabaseDefinition | None = ...,
         repository: _backup_pb2.BackupDestination | None = ...,
+        declared_by: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "plugin", b"plugin", "repository", b"repository"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "definition", b"definition", "expected_revision", b"expected_revision", "plugin", b"plugin", "repository", b"repository", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "declared_by", b"declared_by", "definition", b"definition", "expected_revision", b"expected_revision", "plugin", b"plugin", "repository", b"repository", "request_id", b"request_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -867,6 +871,7 @@ class Database(_message.Message):
     MOVING_TO_FIELD_NUMBER: _builtins.int
     RESTORED_FROM_FIELD_NUMBER: _builtins.int
     RESTORED_AT_FIELD_NUMBER: _builtins.int
+    DECLARED_BY_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     engine: _builtins.str
@@ -891,6 +896,8 @@ class Database(_message.Message):
     """The database that gets its bindings, until their move has succeeded"""
     restored_from: _builtins.str
     """If a restore has created it: the source"""
+    declared_by: _builtins.str
+    """The app whose manifest has created it. Another project's manifest cannot claim it"""
     @_builtins.property
     def settings(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """The settings of `db update --set`. A removed database retains them"""
@@ -952,10 +959,11 @@ class Database(_message.Message):
         moving_to: _builtins.str = ...,
         restored_from: _builtins.str = ...,
         restored_at: _timestamp_pb2.Timestamp | None = ...,
+        declared_by: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "image", b"image", "last_operation", b"last_operation", "operation", b"operation", "primary", b"primary", "restored_at", b"restored_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "data_format", b"data_format", "domain", b"domain", "engine", b"engine", "extensions", b"extensions", "failovers", b"failovers", "has_server", b"has_server", "image", b"image", "is_preview", b"is_preview", "last_operation", b"last_operation", "memory_mb", b"memory_mb", "moving_to", b"moving_to", "name", b"name", "operation", b"operation", "primary", b"primary", "replicas", b"replicas", "restored_at", b"restored_at", "restored_from", b"restored_from", "revision", b"revision", "settings", b"settings", "size_mb", b"size_mb", "tools_version", b"tools_version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "data_format", b"data_format", "declared_by", b"declared_by", "domain", b"domain", "engine", b"engine", "extensions", b"extensions", "failovers", b"failovers", "has_server", b"has_server", "image", b"image", "is_preview", b"is_preview", "last_operation", b"last_operation", "memory_mb", b"memory_mb", "moving_to", b"moving_to", "name", b"name", "operation", b"operation", "primary", b"primary", "replicas", b"replicas", "restored_at", b"restored_at", "restored_from", b"restored_from", "revision", b"revision", "settings", b"settings", "size_mb", b"size_mb", "tools_version", b"tools_version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

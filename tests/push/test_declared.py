@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.databases.databases import Databases
+from tests.push.git_app import FILES as GIT_FILES
 from tests.push.packages import add_pypi
 from tests.push.test_git import manifest
 
@@ -48,8 +49,8 @@ def databases(cluster):
     Databases(cluster).remove_all()
 
 
-def plan(cluster, app):
-    done = cluster.dev.run("plan", str(cluster.sources / app), "--exit-code")
+def plan(cluster, app, *flags):
+    done = cluster.dev.run("plan", str(cluster.sources / app), "--exit-code", *flags)
     print(done.out)
     return done.status, done.out
 
@@ -95,15 +96,26 @@ def test_two_apps_with_three_databases_need_one_push_each(cluster, databases):
     copy = cluster.request("pr-1").json
     assert (copy["visits"], copy["cache"], copy["key"] == shop["key"]) == (0, True, False)
     cluster.run("app", "rm", "pr-1")
+    cluster.run("app", "rm", "blog")
+    cluster.write(
+        "wiki", FILES | manifest("wiki", databases=[{"name": "blog-db", "engine": "mariadb"}])
+    )
+    refused = cluster.try_push("wiki")
+    assert (refused.status, "blog-db belongs to blog" in refused.err) == (4, True)
+    cluster.push("blog")
+    assert cluster.request("blog").json == blog
     assert "pr-1" not in databases.run("ls", "-o", "name").out + cluster.run("secret", "ls").out
 
 
 def test_only_app_connect_and_previews_create_what_a_commit_declares(cluster, databases, git_app):
     app, domain = git_app("market"), "market-previews"
     files = FILES | APP_JSON | {"Procfile": "web: gunicorn app:app"}
-    app.commit("one", files | manifest("market", databases=["shop-db"], references=REFERENCES))
+    committed = files | manifest("market", databases=["shop-db"], references=REFERENCES)
+    app.commit("one", committed)
     print(app.connect().succeeded().err)
     first = cluster.request("market", "/?visit=1").json
+    cluster.write("market", {**GIT_FILES, "index.html": "one", **committed})
+    assert plan(cluster, "market", "--name", "market") == (0, "market: no change\n")
 
     app.run("previews", "--branch", "*").succeeded()
     cluster.run("domain", "allow", domain, "packages")

@@ -37,7 +37,7 @@ from diegod.specs.definition_diff import HIDDEN, FieldChange
 from diegod.specs.plan import Action, Plan
 from diegod.v1.app_pb2 import AppConfig, AppDatabase, Release
 from diegod.v1.database_pb2 import Database
-from diegod.v1.record_pb2 import AppSchedule, DesiredLrp
+from diegod.v1.record_pb2 import App, AppSchedule, DesiredLrp
 
 
 async def plan_app(
@@ -72,7 +72,7 @@ async def plan_app(
         found.app.provenance.revision,
         changes=(*changes,),
         retained=(*manual_changes(fresh, after),) if before else (),
-        notes=(*prepared.notes, *_state_notes(inputs, prepared)),
+        notes=(*prepared.notes, *_state_notes(found.app)),
         kind="app",
     )
     databases = [await _database_plan(client, each) for each in resources.needs.databases]
@@ -169,13 +169,12 @@ async def _source_changes(
             )
         elif current.source.build != build_inputs(new):
             changes.append(FieldChange("image", "built with earlier settings", "built again"))
+    elif current.builder:
+        changes.append(FieldChange("source", "not recorded", "these files"))
     return changes
 
 
-def _state_notes(inputs: PushInputs, prepared: PreparedPush) -> Iterator[str]:
-    app, current = inputs.found.app, inputs.found.current_release
-    if prepared.source and current.builder and not current.source.files:
-        yield f"The source is not compared, because release {current.number} does not record it."
+def _state_notes(app: App) -> Iterator[str]:
     if app.pending_release:
         yield f"Release {app.pending_release} is being deployed, and is not compared."
 

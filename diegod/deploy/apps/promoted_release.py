@@ -20,12 +20,13 @@ from diegod.specs.apps.bindings import check_references
 from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.manifest import MANIFEST_NAMES, read_manifest
 from diegod.specs.apps.promotion import manifest_commands, promoted_config
+from diegod.specs.apps.resources import AppResources
 from diegod.v1.app_pb2 import AppConfig, ManifestFile, Release
 
 
 async def promoted_release(
     app: LockedApp, source: Release, name: str
-) -> tuple[Release, list[str], AppConfig]:
+) -> tuple[Release, list[str], AppResources]:
     """Return the app's new release, notes, and what to `provide` for it. Raises DeployError.
 
     `name` is that of the source's app, for messages.
@@ -75,7 +76,7 @@ async def promoted_release(
     # The checkouts of both apps can push it afterwards.
     identity = SourceIdentity(source.source_ids, aliases=current.source_ids)
     release.source_ids[:] = identity.merged_with(current.source_ids)
-    return release, [*notes, *merge_notes, *added.notes], added.needs
+    return release, [*notes, *merge_notes, *added.notes], added
 
 
 def _own_file(release: Release) -> ManifestFile | None:

@@ -58,13 +58,15 @@ async def promote_app(
         _check_project(source, current, names)
         app.step(f"Promoting release {source.number} of {source_name} to {target_name}")
         app.detail(source.source.description)
-        release, notes, needs = await promoted_release(app, source, source_name)
+        release, notes, added = await promoted_release(app, source, source_name)
         deployment = Deployment(app, release, current.config)
         await deployment.follow_address()
         _check_build(source, current, release, names)
         check_web_remains(current.config, release.config)
         lines = [*differences(source, release, names), *effects(current.config, release.config)]
-        lines += (f"This creates or updates the database {each.name}" for each in needs.databases)
+        lines += (
+            f"This creates or updates the database {each.name}" for each in added.needs.databases
+        )
         lines += (f"note: {each}" for each in (*notes, *_state_notes(found, app, source_name)))
         confirm(lines)
         for line in lines:
@@ -78,7 +80,7 @@ async def promote_app(
         ):
             caller.note(f"{target_name}: no change, because it already has this release")
             return await finish_deployment(app)
-        await provide(app, needs)
+        await provide(app, added.needs, added.owners)
         async with roles_for(app, release.config):
             await deployment.deploy(with_release_command=with_release_command, allow_5xx=allow_5xx)
         if is_copied and release.builder:

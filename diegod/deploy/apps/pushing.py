@@ -32,6 +32,7 @@ from diegod.specs.apps.definitions import DOCKERFILE_BUILDER, has_own_image
 from diegod.specs.apps.procfile import RELEASE, WEB
 from diegod.specs.apps.profile_scripts import profile_prefix
 from diegod.specs.apps.release_source import files_mark, record_source
+from diegod.specs.apps.resources import AppResources
 from diegod.v1.app_pb2 import AppConfig, Release
 
 #: Takes the place of the image while the rest of the release is checked.
@@ -64,7 +65,7 @@ async def push_app(
             await _set_expiry(app, options)
         await follow_moves(app, prepared.config, creates_roles=options.manages_roles)
         _describe(app, target, prepared)
-        await _provide(app, inputs, prepared, resources.needs)
+        await _provide(app, inputs, prepared, resources)
         async with roles_for(app, prepared.config) if options.manages_roles else nullcontext():
             await _build_and_deploy(app, target, prepared, options, ids)
         await _set_expiry(app, options)
@@ -85,15 +86,15 @@ async def _provide_builder(
 
 
 async def _provide(
-    app: LockedApp, inputs: PushInputs, prepared: PreparedPush, needs: AppConfig
+    app: LockedApp, inputs: PushInputs, prepared: PreparedPush, resources: AppResources
 ) -> None:
-    options = inputs.options
+    options, needs = inputs.options, resources.needs
     declares = bool((inputs.target.manifest or AppConfig()).databases)
     if declares and not options.commit:
         await remove_expired(app.caller, app.client, app.domain)
     if (declares or app.current is None or options.expires_in_ms == 0) and not options.commit:
         await mark_expiring(app, needs, expires=inputs.expires and inputs.target.is_renamed)
-    await provide(app, needs)
+    await provide(app, needs, resources.owners)
     if options.commit:
         await app.client.git.review(prepared.config)
 

@@ -2,7 +2,7 @@
 
 import base64
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import deepcopy
 from typing import TYPE_CHECKING
 
@@ -83,6 +83,8 @@ def plan_resources(
         raise DeployError(Reason.INVALID_REQUEST, f"{why}. Name the database {name}-db")
     planner.add_databases()
     planner.add_secrets(previous.manifest.generated_secrets)
+    if is_new and file.problem:  # without its generated keys, the app could use public ones
+        raise DeployError(Reason.INVALID_REQUEST, file.problem)
     if is_new:
         add_defaults(planner, file)
     if not target.is_renamed:
@@ -98,7 +100,7 @@ def _app_json(target: PushTarget) -> AppJson:
     try:
         return read_app_json(read_app_file(path))
     except DeployError as error:
-        return AppJson(notes=[f"Not applied: {error.message}"])
+        return AppJson(problem=error.message)
 
 
 def remove_outdated(draft: AppConfig, target: PushTarget) -> None:
@@ -129,23 +131,38 @@ async def checked_resources(
     records = {each.name: each.record for each in listed}
     resources = plan_resources(target, base, flags, unset, bindings, records)
     due = {x.name for x in resources.needs.databases} - {x.database for x in bindings}
+    apps = {target.name, *target.siblings}
     for database in (each for each in listed if each.name in due):
-        users = await bound_names(client, database)
-        if users and {*users}.isdisjoint((target.name, *target.siblings)):
-            raise DeployError(
-                Reason.RESOURCE_EXISTS,
-                f"nothing was deployed, because the manifest's database {database.name} belongs to "
-                f"{', '.join(users)}. For a separate database, choose another name. To share it, "
-                "move it from `databases` to `services`",
-            )
+        users = await bound_names(client, database) or [database.record.declared_by]
+        if any(users) and apps.isdisjoint(users):
+            raise _foreign_database(database.name, users)
+    resources.owners.update(apps, (each.declared_by for each in records.values()))
     return resources
 
 
-async def provide(app: LockedApp, needs: AppConfig) -> None:
-    """Create or enlarge the databases, and generate the secrets that do not exist."""
+def _foreign_database(name: str, owners: Sequence[str]) -> DeployError:
+    return DeployError(
+        Reason.RESOURCE_EXISTS,
+        f"nothing was deployed, because the manifest's database {name} belongs to "
+        f"{', '.join(owners)}. For a separate database, choose another name. To use its data, "
+        f"push with --db {name}, or move it from `databases` to `services`",
+    )
+
+
+async def provide(app: LockedApp, needs: AppConfig, owners: Collection[str]) -> None:
+    """Create or enlarge the databases, and generate the secrets that do not exist.
+
+    `owners` are the apps whose databases it may use. Another app can be creating the same name.
+    """
     client = app.client
+
+    def check_owner(record: Database) -> None:
+        if record.declared_by not in ("", app.name, *owners):
+            raise _foreign_database(record.name, [record.declared_by])
+
     for each in needs.databases:
         record = await or_none(client.databases.get(each.name, domain=app.domain)) or Database()
+        check_owner(record)
         change = enlargement(record, each)
         options = DatabaseOptions(
             engine="" if record.has_server else each.engine or DEFAULT_ENGINE_NAME,
@@ -153,10 +170,11 @@ async def provide(app: LockedApp, needs: AppConfig) -> None:
             size_mb=change.size_mb,
             extensions=(*change.extensions,),
             cause=app.cause,
+            declared_by=app.name,
         )
         if not record.has_server or record.operation.kind == record.operation.CREATE:
             app.step(f"Creating the database {each.name}")
-            await create_database(app.caller, client, each.name, options)
+            check_owner((await create_database(app.caller, client, each.name, options)).record)
         elif change.ByteSize():
             app.step(f"Updating the database {each.name}")
             await update_database(app.caller, client, each.name, options)

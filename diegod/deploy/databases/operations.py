@@ -45,6 +45,7 @@ class DatabaseOptions:
     extensions: tuple[str, ...] = ()
     expected_revision: int = 0
     cause: str = ""  # for the audit log. Empty: the `db` command
+    declared_by: str = ""  # for a new database: the app whose manifest declares it
 
     def definition(self, client: "Client", name: str) -> api.DatabaseDefinition:
         return api.DatabaseDefinition(
@@ -69,7 +70,9 @@ async def create_database(
     caller: Caller, client: "Client", name: str, options: DatabaseOptions
 ) -> StoredDatabase:
     """Create a database unless it exists, or start a removed one with its data."""
-    request = api.CreateDatabaseRequest(cause=options.cause or "diegod db create")
+    request = api.CreateDatabaseRequest(
+        cause=options.cause or "diegod db create", declared_by=options.declared_by
+    )
     return await _define(caller, client, name, options, request)
 
 

@@ -104,13 +104,14 @@ async def provide_declared(
 ) -> GitReply:
     """Create and attach what a commit has declared, and request its deployment.
 
-    A commit's author must not gain an existing database, so that needs the operator's --db.
+    A commit's author must not gain another app's database, so that needs the operator's --db.
     """
     name, flags = connection.app, GitPushFlags(databases=connection.flags.databases)
     known = {each.name: each for each in await list_databases(client, connection.domain)}
     for each in needs.databases:
         flag = f"{each.name}={each.variable}".rstrip("=") + f":{each.scheme}".rstrip(":")
-        if each.name in known and not roles_of(known[each.name], name):
+        found = known.get(each.name)
+        if found and found.record.declared_by != name and not roles_of(found, name):
             why = f"the commit declares the database {each.name}, which already exists"
             fix = f"To give it to {name}, repeat the command with --db {flag}"
             raise DeployError(Reason.RESOURCE_EXISTS, f"{why}. {fix}")
@@ -118,9 +119,10 @@ async def provide_declared(
     flags.config.secrets.extend(
         generated_reference(name, x.variable) for x in needs.generated_secrets
     )
+    flags.config.default_variables.extend(needs.default_variables)
     async with locked_app(caller, client, name, "app connect") as app:
         app.step("Providing what the commit declares, and deploying it again")
-        await provide(app, needs)
+        await provide(app, needs, [each.record.declared_by for each in known.values()])
     request = ConnectGitRequest(
         domain=connection.domain,
         name=name,

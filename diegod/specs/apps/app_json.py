@@ -37,6 +37,7 @@ class AppJson:
     required: list[str] = field(default_factory=list)  # the variables that need a user's value
     add_ons: list[AddOn] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    problem: str = ""  # why a file that may have generators cannot be read
 
 
 def read_app_json(text: str) -> AppJson:
@@ -45,6 +46,8 @@ def read_app_json(text: str) -> AppJson:
         # Numbers stay as they are written, as in a manifest.
         root = json.loads(text, parse_int=str, parse_float=str, parse_constant=str)
     except (ValueError, RecursionError) as error:
+        if '"generator"' in text:
+            return AppJson(problem=f"app.json is not valid JSON: {error}. Correct it, or remove it")
         is_meant = '"env"' in text or '"addons"' in text
         return AppJson(notes=[f"Not applied: app.json. Correct its JSON: {error}."] * is_meant)
     root = root if isinstance(root, dict) else {}
@@ -69,15 +72,16 @@ def _add_variable(found: AppJson, name: str, entry: dict[str, object]) -> str:
     value = json.dumps(value) if isinstance(value, bool) else value
     if not name.isascii() or any(variable_problems("", name)):
         return "an app cannot set that variable"
-    is_example = value and entry.get("description") and str(value).lower() not in _SWITCHES
-    if is_example and _CREDENTIAL.search(name):
-        generator = "secret"  # Heroku's form shows the value as an example, which anyone can read
+    is_empty, is_required = value in (None, ""), entry.get("required", True) is True
+    is_example = entry.get("description") and not is_empty and str(value).lower() not in _SWITCHES
+    if (is_example or (is_empty and is_required)) and _CREDENTIAL.search(name):
+        generator = "secret"  # Heroku's form asks for it. An example or a default is public
     if generator:
         if generator != "secret" or any(secret_key("", name)):
             return 'only the generator "secret" is supported, for names of letters and digits'
         found.generated.append(name)
-    elif value is None or value == "":
-        found.required.extend([name] if entry.get("required", True) is True else [])
+    elif is_empty:
+        found.required.extend([name] if is_required else [])
     elif not isinstance(value, str) or not _is_text(value):
         return "its value is not text"
     else:

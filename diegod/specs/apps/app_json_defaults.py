@@ -14,6 +14,7 @@ def add_defaults(planner: ResourcePlanner, file: AppJson) -> None:
     flags.environment_variables.update({k: v for k, v in file.variables.items() if k in due})
     for name in (each for each in file.generated if each in due):
         planner.generate(GeneratedSecret(variable=name))
+        planner.result.needs.default_variables.append(name)  # `app connect` sets it
     flags.default_variables.extend(due - {*file.required})
     notes += file.notes
     for verb, listed in (("sets", file.variables), ("generates", file.generated)):

@@ -33,6 +33,8 @@ class AppResources:
     #: The databases to create, enlarge or bind, and the secrets to generate unless they exist.
     needs: AppConfig = field(default_factory=AppConfig)
     notes: list[str] = field(default_factory=list)
+    #: The apps whose declared databases this one may use.
+    owners: set[str] = field(default_factory=set)
 
 
 def generated_secret(app: str) -> str:

@@ -6,10 +6,12 @@ from unittest.mock import patch
 
 import pytest
 
+from diegod.client.databases import DatabaseRecords
 from diegod.deploy.apps import expiring_databases, pushing, resources
 from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.planning import plan_app
 from diegod.deploy.apps.targets import push_targets
+from diegod.deploy.databases.records import find_database
 from diegod.engines.registry import engine_named
 from diegod.models.deploy_errors import DeployError
 from diegod.specs.apps.bindings import bound_database
@@ -20,11 +22,24 @@ from tests.unit.deploy.apps.test_promotion import manifest, new_project
 class DeclaringProject:
     def __init__(self, project):
         self.project, self.ann, self.api = project, project.ann, project.ann.api
-        self.write, self.operations = project.write, []
+        self.write, self.operations, self.owners = project.write, [], {}
 
     async def create(self, _caller, _client, name, options):
         self.operations.append(("create", name, options.engine))
+        self.owners.setdefault(name, options.declared_by)
         await self.ann.create(name, engine_named(options.engine))
+        return await find_database(self.api, name)
+
+    def with_owners(self, read):
+        """Only a real creation stores the owner, which tests/push/test_declared.py checks."""
+
+        async def with_owner(*arguments, **options):
+            found = await read(*arguments, **options)
+            for each in found if isinstance(found, list) else [found]:
+                each.declared_by = self.owners.get(each.name, "")
+            return found
+
+        return with_owner
 
     async def update(self, _caller, _client, name, options):
         self.operations.append(("update", name, options.size_mb, options.extensions))
@@ -78,6 +93,11 @@ async def declaring_project(directory):
         with (
             patch.multiple(
                 resources, create_database=project.create, update_database=project.update
+            ),
+            patch.multiple(
+                DatabaseRecords,
+                get=project.with_owners(DatabaseRecords.get),
+                list=project.with_owners(DatabaseRecords.list),
             ),
             patch.object(expiring_databases, "remove_database", project.remove),
         ):

@@ -142,6 +142,12 @@ async def test_an_automatic_volume_is_no_manual_change(project):
     assert (plan.changes, plan.retained) == ((), ())
 
 
+async def test_a_source_that_cannot_be_compared_is_a_change(project):
+    with patch.object(pushing, "files_mark", return_value=""):
+        await project.push()
+    assert texts((await project.plans())[0].changes) == {"source": ("not recorded", "these files")}
+
+
 async def test_a_variable_of_the_build_needs_a_push(project):
     await project.push()
     await project.project.env("live", VITE_API="/api")

@@ -1,6 +1,7 @@
 """A push creates what its manifest and app.json declare, and never replaces data or a key."""
 
 import base64
+import re
 from unittest.mock import patch
 
 import pytest
@@ -151,6 +152,29 @@ async def test_a_wrong_declaration_deploys_nothing(project, keys, message):
     assert not project.operations
 
 
+async def test_another_project_does_not_get_an_unbound_or_a_racing_database(project):
+    project.owners |= {"two": "removed-app", "data": "faster-app"}
+    for name, owner in project.owners.items():
+        project.declare(databases=[name])
+        error = await project.failure()
+        assert (error.reason, f"belongs to {owner}" in error.message) == (
+            Reason.RESOURCE_EXISTS,
+            True,
+        )
+        assert not await project.secret(f"db_{name}_binding_live")
+    project.declare(databases=[{"name": "two", "size": "4G"}])
+    await project.push(databases=["two"])
+    assert await project.variables() == {"DATABASE_URL": "two/url"}
+
+
+@pytest.mark.parametrize("content", [b'{"env": {"A": "\xe9"}}', b'{"A": {"generator": "secret"},}'])
+async def test_an_unreadable_app_json_stops_only_a_new_app(project, content):
+    await project.push()
+    (project.project.directory / "app.json").write_bytes(content)
+    await project.push()
+    assert re.search("app.json(:1|.* line 1 )", (await project.failure("other")).message)
+
+
 async def test_apps_of_one_manifest_share_a_database(project):
     entries = ({"name": x, "memory": "64M", "databases": ["data"]} for x in ("live", "admin"))
     project.write({"manifest.yml": manifest(*entries)})
@@ -276,14 +300,12 @@ async def test_a_default_of_app_json_yields_to_the_manifest_and_to_a_framework(p
 
 async def test_a_failed_first_push_can_be_corrected(project):
     project.declare(databases=["data"], generated_secrets=["KEY"])
-    (project.project.directory / "app.json").write_bytes(b'{"env": {"A": "\xe9"}}')
     project.project.task_result.return_value = Task(failed=True)
     await project.failure()
     project.project.task_result.return_value = Task()
     project.declare(databases=["other"], generated_secrets=[{"name": "KEY", "bytes": 16}])
     output = await project.push()
     assert "diegod secret set generated_live KEY=-" in output
-    assert "app.json:1" in output
     assert await project.variables() == {"DATABASE_URL": "other/url", "KEY": KEY}
 
 

@@ -124,3 +124,5 @@ def test_an_example_of_a_password_is_not_used():
     found = read_app_json(json.dumps({"env": env | {"NO_PASSWORD": example | {"value": False}}}))
     assert found.variables == {"ADMIN_USER": "admin", "NO_PASSWORD": "false"}
     assert found.generated == ["ADMIN_PASSWORD", "MASTER_KEY"]
+    found = read_app_json('{"env": {"SECRET_KEY": {}, "MAIL_PASSWORD": {"required": false}}}')
+    assert (found.generated, found.required) == (["SECRET_KEY"], [])

@@ -7,6 +7,8 @@ from diegod.internal.v1.command_pb2 import StartDatabaseOperation
 from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.deploy_errors import DeployError
 from diegod.models.errors import Reason
+from diegod.models.hints.invisible_characters import in_one_line
+from diegod.models.limits import APP_NAME_BYTES_MAX
 from diegod.raftbbs.controllers.databases.actions import Steps
 from diegod.raftbbs.controllers.databases.requests import options
 from diegod.raftbbs.controllers.databases.requests.member_machines import (
@@ -53,6 +55,7 @@ def checked(work: DatabaseWork, request: CreateDatabaseRequest) -> Steps[StartDa
         yield from _check_single(work, engine)
     if not found.exists:
         options.add_secret(work, command, engine, {})
+        command.options.declared_by = in_one_line(request.declared_by, APP_NAME_BYTES_MAX)
     if not (found.parts.server or found.parts.has_data):
         options.add_options(work, command, change.replicas)
     if record.operation.kind == DatabaseOperation.CREATE and record.operation.memory_mb:
